@@ -6,6 +6,8 @@ import { commandThere, type Launch, runsInContainer } from '../protocol/launch.t
 import type { NodeStatus } from '../protocol/status.ts'
 import { type Step, step } from './finding.ts'
 
+export const USUAL_KEY_FILE = '~/raft-p2p-backup.key'
+
 interface Places {
   /** Null unless the node has a folder that is meant for backups, as under Compose. */
   readonly folder: string | null
@@ -23,7 +25,7 @@ export function backupPlaces(launch: Launch, directory: string): Places {
   const isInImage = runsInContainer(launch) && directory.startsWith('/data/')
   return {
     folder: launch.by === 'compose' ? '/backups' : null,
-    keyFile: isInImage ? '/data/backup.key' : '~/raft-p2p-backup.key',
+    keyFile: isInImage ? '/data/backup.key' : USUAL_KEY_FILE,
   }
 }
 

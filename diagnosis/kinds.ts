@@ -176,6 +176,8 @@ export const KINDS = {
     'Only one machine runs a volume, so none can take over. It is a notice in a cluster with one member.' },
   'volume-replica-behind': { severities: ['warning'], meaning:
     'A replica of a volume lacks changes that are 30 s old, or keeps failing to fetch them.' },
+  'volume-stray-files': { severities: ['warning'], meaning:
+    'Another process than the program has put files into the folder of a volume. They are not replicated.' },
   'voter-lost': { severities: ['warning'], alarm: 'member', meaning:
     'A voter came back without its data. A learner that has caught up must replace it. `status` usually shows this alarm as `disk-lost`.' },
   'voter-unreachable': { severities: ['warning'], alarm: 'member', meaning:

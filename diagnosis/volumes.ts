@@ -33,6 +33,7 @@ export function volumeFindings({
     ...machineFindings(one, members.length > 1),
     ...failureFindings(one),
     ...lagFindings(one),
+    ...strayFindings(one),
   ])
 }
 
@@ -85,4 +86,16 @@ function lagFindings({ name, replicas }: VolumeStatus): Finding[] {
     step("Check that machine's disk and line. A new replica needs time for its first copy"),
   ]
   return [finding('volume-replica-behind', { subject: name, problem, steps })]
+}
+
+function strayFindings({ name, strays = [] }: VolumeStatus): Finding[] {
+  if (strays.length === 0) return []
+  const places = strays.map(({ machine, path }) => `${path} on ${machine}`)
+  const problem = `Another process than the program has written into the folder of the volume ${name}, so ${listed(places)} ${places.length > 1 ? 'are' : 'is'} not replicated.`
+  const steps = [
+    step(
+      'Delete such files, or move them away. Only the program and its children can write into the volume',
+    ),
+  ]
+  return [finding('volume-stray-files', { subject: name, problem, steps })]
 }

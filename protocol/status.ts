@@ -330,6 +330,8 @@ export interface VolumeStatus {
   }[]
   /** The machines on which the program has kept failing within the last ten minutes. */
   readonly failures: readonly { readonly machine: string; readonly failure: string }[]
+  /** For each machine, a file that another process has put into the folder, outside the volume. */
+  readonly strays?: readonly { readonly machine: string; readonly path: string }[]
 }
 
 /** A host name that the nodes with `--https` serve. */

@@ -18,6 +18,18 @@ import { volumeKeyOf } from './volumes.ts'
 export const MACHINE_CHARS_MAX = 255
 export const PROBLEM_CHARS_MAX = 300
 
+export const PATTERNS_MAX = { count: 200, chars: 200 }
+const PORTS = listOf(integer(1, 65_535), 1000)
+
+const isSettings = objectOf({
+  local: listOf(text(PATTERNS_MAX.chars), PATTERNS_MAX.count),
+  /** The ports on which every machine listens. */
+  ports: PORTS,
+  fsync: (value): value is 'cluster' | 'local' => value === 'cluster' || value === 'local',
+})
+/** The flags of `run` that must be the same on all machines. */
+export type VolumeSettings = Checked<typeof isSettings>
+
 const isBase = objectOf({
   format: integer(1),
   /** It is random, and tells this volume from an earlier one of the same name. */
@@ -31,6 +43,8 @@ const isBase = objectOf({
   bytes: integer(0),
   /** The size of the volume's files in the base. */
   sizeBytes: optional(integer(0)),
+  /** A base of 0.7.0 has none. The next primary adds its own. */
+  settings: optional(isSettings),
 })
 /** The value of the key `base`. The volume exists from the moment that this key does. */
 export type BaseRecord = Checked<typeof isBase>
@@ -41,7 +55,9 @@ const isPrimary = objectOf({
   runner: optional(text(64)),
   /** The node through which the primary takes connections, and the ports of its `--port`. */
   nodeKey: optional(hex(64)),
-  ports: optional(listOf(integer(1, 65_535), 1000)),
+  ports: optional(PORTS),
+  /** How long the program may take to stop. */
+  stopMs: optional(integer(0)),
 })
 /** The value of the key `primary`. `term` is the revision at which the key was created. */
 export type PrimaryRecord = Checked<typeof isPrimary> & { readonly term: number }
@@ -53,6 +69,8 @@ const isRunner = objectOf({
   /** Why the machine's copy is not current, and why the program has last failed there. */
   problem: optional(text(PROBLEM_CHARS_MAX)),
   failure: optional(text(PROBLEM_CHARS_MAX)),
+  /** An entry that another process has made in the folder, outside the volume. */
+  stray: optional(text(PROBLEM_CHARS_MAX)),
 })
 /** What each `run` says about itself, in a key with its own lease. */
 export type RunnerRecord = Checked<typeof isRunner>
@@ -111,6 +129,9 @@ export function volumeStatusOf(
   const own = runners.get(primary?.runner ?? '')
   const replicas = [...runners.values()].filter((one) => one !== own)
   const sizeBytes = [own, ...replicas].find((one) => one?.sizeBytes !== undefined)?.sizeBytes
+  const strays = [...runners.values()].flatMap(({ machine, stray }) =>
+    stray === undefined ? [] : { machine, path: stray },
+  )
   return {
     name,
     storedBytes,
@@ -123,5 +144,6 @@ export function volumeStatusOf(
     failures: [...runners.values()].flatMap(({ machine, failure }) =>
       failure === undefined ? [] : { machine, failure },
     ),
+    ...(strays.length > 0 && { strays }),
   }
 }

@@ -1,4 +1,5 @@
 /** What `raft-p2p run` (volumes/) and the nodes (server/proxy/volume-routes.ts) agree on. */
+import { advice, onCluster, type Text } from '../base/pure/advice.ts'
 import { type KeyRange, rangeOf } from './kv/keys.ts'
 
 export const isVolumeName = (name: unknown): name is string =>
@@ -18,6 +19,10 @@ export const volumeGrantsOf = (name: string): string =>
 /** Says why strict access refuses a change of the volume's keys or files. */
 export const guardedVolumeText = (name: string): string =>
   `with strict access, a change of the volume ${name} needs the admin token, or a user with only the grants ${volumeGrantsOf(name)}`
+
+/** Says why a change of the volume's own keys is refused. */
+export const ownKeysText = (name: string): Text =>
+  advice`this would change keys that hold the volume ${name}, which only its primary may. To remove the volume: ${onCluster(`volumes remove ${name}`)}`
 
 export type VolumeKeys = Readonly<
   Record<'base' | 'primary' | 'step' | 'next' | 'importing' | 'runners' | 'log', string>

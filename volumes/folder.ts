@@ -5,6 +5,9 @@
  *   raft-p2p-volume/id          the volume that the copy is of
  *   raft-p2p-volume/importing   fingerprints of the first run's files, until they are stored and moved
  *   raft-p2p-volume/contents/   the contents of the files, by inode number
+ *   raft-p2p-volume/checkpoint  the rest of the copy, as of its last use (log/checkpoint.ts)
+ *   raft-p2p-volume/incoming/   files of the cluster that a restore is about to apply
+ *   raft-p2p-volume/covers/     copies of system files, for the program (program/covers.ts)
  *   raft-p2p-volume/originals/  what the folder had before the first run
  */
 
@@ -14,20 +17,14 @@ import { dirname } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
 import { acquireLock, type DirectoryLock } from '../directory/lock.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
-import type { Place } from './copy/changes.ts'
-import { Contents, withoutEndingZeros } from './copy/contents.ts'
-import { LocalCopy, PIECE_BYTES } from './copy/local-copy.ts'
-import { type Inode, isFile, PERMISSIONS, ROOT_ID } from './copy/tree.ts'
-import { FileSystem } from './fuse/file-system.ts'
+import { Contents } from './copy/contents.ts'
+import type { LocalCopy } from './copy/local-copy.ts'
+import { below, type ImportOptions, importFiles } from './import.ts'
 import { Turns } from './turns.ts'
 
 const OWN = 'raft-p2p-volume'
 /** ext4 makes the second one at the top of a disk. */
 const NOT_THE_USERS = [OWN, 'lost+found']
-
-/** Names are bytes, which the strings in this file hold as Latin-1. */
-const below = (folder: Buffer, name: string): Buffer =>
-  Buffer.concat([folder, Buffer.from(`/${name}`, 'latin1')])
 
 /** Returns the folder of a `--volume` within which this absolute path lies, or null. */
 export function volumeFolderAbove(path: string): string | null {
@@ -39,6 +36,8 @@ export function volumeFolderAbove(path: string): string | null {
 export class VolumeFolder {
   readonly path: string
   readonly originals: string
+  readonly incoming: string
+  readonly covers: string
   readonly contents: Contents
   readonly #name: string
   readonly #own: string
@@ -65,11 +64,30 @@ export class VolumeFolder {
     this.#own = `${path}/${OWN}`
     this.#lock = lock
     this.originals = `${this.#own}/originals`
+    this.incoming = `${this.#own}/incoming`
+    this.covers = `${this.#own}/covers`
     this.contents = new Contents(`${this.#own}/contents`)
   }
 
   get hasFiles(): boolean {
     return this.#entries().length > 0
+  }
+
+  /** Returns an entry that another process has made beside the copy, if there is one. */
+  get stray(): string | undefined {
+    const isJoined = this.#volumeId !== null && !fs.existsSync(`${this.#own}/importing`)
+    const [name] = isJoined ? this.#entries() : []
+    return name && `${below(Buffer.from(this.path), name)}`
+  }
+
+  get checkpoint(): Buffer | null {
+    const path = `${this.#own}/checkpoint`
+    return fs.existsSync(path) ? fs.readFileSync(path) : null
+  }
+
+  set checkpoint(bytes: Buffer | null) {
+    if (bytes === null) fs.rmSync(`${this.#own}/checkpoint`, { force: true })
+    else this.#write('checkpoint', bytes)
   }
 
   /** Throws unless the folder may hold a copy of the volume, which does not exist yet. */
@@ -85,10 +103,11 @@ export class VolumeFolder {
   async join(volumeId: string, signal: AbortSignal): Promise<boolean> {
     const importing = `${this.#own}/importing`
     const isOwn = this.#volumeId === volumeId
+    if (isOwn && !fs.existsSync(importing)) return false
     if (!isOwn) this.requireUnused()
     const entries = this.#entries()
     // An entry that has changed since it was read is not what the cluster has.
-    const imported = isOwn && fs.existsSync(importing) ? fs.readFileSync(importing, 'utf8') : ''
+    const imported = isOwn ? fs.readFileSync(importing, 'utf8') : ''
     const known = new Set(imported.split('\n'))
     for (const name of entries) {
       if (imported !== '' && known.has(await this.#fingerprintOf(name, signal))) continue
@@ -111,41 +130,13 @@ export class VolumeFolder {
   }
 
   /** Reads the folder's files into a new copy. They stay where they are until `join`. */
-  async import(
-    volumeId: string,
-    isLocal: (path: string) => boolean,
-    signal: AbortSignal,
-  ): Promise<LocalCopy> {
+  async import(volumeId: string, options: ImportOptions, signal: AbortSignal): Promise<LocalCopy> {
     const fingerprints = await this.#fingerprints(signal)
     this.#write('importing', fingerprints)
     this.#write('id', volumeId)
     this.contents.removeAllBut(() => false)
-    const copy = LocalCopy.empty(this.contents, fs.statSync(this.path).mode & PERMISSIONS)
-    const files = new FileSystem({ copy, isLocal, log() {} })
-    const turns = new Turns(signal)
-    const linked = new Map<string, number>()
-    const add = async (path: Buffer, place: Place): Promise<void> => {
-      const found = fs.lstatSync(path, { bigint: true })
-      if (found.isSocket()) return
-      if (found.isBlockDevice() || found.isCharacterDevice())
-        throw new CommandError('unsupported', `a volume can hold no device, but ${path} is one`)
-      const identity = `${found.dev} ${found.ino} ${isLocal(copy.tree.pathOf(place))}`
-      const known = linked.get(identity)
-      if (known !== undefined) return void files.link(place, known)
-      const target = found.isSymbolicLink() ? fs.readlinkSync(path, 'latin1') : undefined
-      const inode = files.create(place, Number(found.mode), target)
-      if (found.nlink > 1 && !found.isDirectory()) linked.set(identity, inode.id)
-      if (isFile(inode)) await readInto(files, inode, path, turns)
-      for (const name of found.isDirectory() ? fs.readdirSync(path, 'latin1') : [])
-        await add(below(path, name), { parent: inode.id, name })
-      files.set(inode, {
-        atimeUs: Number(found.atimeNs / 1000n),
-        mtimeUs: Number(found.mtimeNs / 1000n),
-      })
-      if (turns.isDue) await turns.next()
-    }
-    for (const name of this.#entries())
-      await add(below(Buffer.from(this.path), name), { parent: ROOT_ID, name })
+    const source = { root: this.path, names: this.#entries(), contents: this.contents }
+    const copy = await importFiles(source, options, signal)
     if ((await this.#fingerprints(signal)) === fingerprints) return copy
     throw new CommandError(
       'io',
@@ -191,11 +182,11 @@ export class VolumeFolder {
     return hash.digest('hex')
   }
 
-  #write(name: string, text: string): void {
+  #write(name: string, content: string | Buffer): void {
     const path = `${this.#own}/${name}`
     const file = fs.openSync(`${path}.new`, 'w')
     try {
-      fs.writeFileSync(file, text)
+      fs.writeFileSync(file, content)
       fs.fsyncSync(file)
     } finally {
       fs.closeSync(file)
@@ -209,28 +200,5 @@ export class VolumeFolder {
       `${this.path} holds the copy of a volume that this cluster does not have under the name ${this.#name}`,
       'Check the name and the cluster, or name an empty folder',
     )
-  }
-}
-
-/** Holes stay holes. */
-async function readInto(
-  files: FileSystem,
-  inode: Inode,
-  path: Buffer,
-  turns: Turns,
-): Promise<void> {
-  const file = fs.openSync(path, 'r')
-  const buffer = Buffer.allocUnsafe(PIECE_BYTES)
-  try {
-    let size = 0
-    for (let count = -1; count !== 0; size += count) {
-      count = fs.readSync(file, buffer)
-      const bytes = withoutEndingZeros(buffer.subarray(0, count))
-      for (let at = 0; at < bytes.length;) at += files.write(inode, size + at, bytes.subarray(at))
-      if (turns.isDue) await turns.next()
-    }
-    files.set(inode, { size })
-  } finally {
-    fs.closeSync(file)
   }
 }

@@ -14,7 +14,7 @@ const TTL_MS = 10_000
 const POLL_MS = 100
 /** A program that cannot start at all has used up its attempts after this time. */
 const SETTLE_MS = 2500
-/** It covers the program's time to stop, and the primary's time to store the rest. */
+/** Beyond the program's time to stop, the primary has this long to store the rest. */
 const WAIT_MS_MAX = 60_000
 
 /** Returns whether that `run` has become the primary, and its program has not failed at once. */
@@ -81,18 +81,19 @@ async function asNext<T>(
 }
 
 async function polled<T>(
-  { name }: VolumeStore,
+  store: VolumeStore,
   signal: AbortSignal,
   attempt: () => Promise<T | null>,
 ): Promise<T> {
   const ageMs = SYSTEM_CLOCK.measure()
-  for (; ageMs() < WAIT_MS_MAX && !signal.aborted; await SYSTEM_CLOCK.wait(POLL_MS)) {
+  const { stopMs = 0 } = (await store.primary(store.client.closed)) ?? {}
+  for (; ageMs() < stopMs + WAIT_MS_MAX && !signal.aborted; await SYSTEM_CLOCK.wait(POLL_MS)) {
     const result = await attempt()
     if (result !== null) return result
   }
   throw new CommandError(
     'timeout',
-    `the volume ${name} was not handed over in time`,
+    `the volume ${store.name} was not handed over in time`,
     'Its data is unchanged, and any of its machines may now run the program',
   )
 }

@@ -6,13 +6,14 @@ import { inParallel } from '../base/in-parallel.ts'
 import type { BaseRecord } from '../protocol/volume-records.ts'
 import { Contents } from './copy/contents.ts'
 import type { LocalCopy } from './copy/local-copy.ts'
-import { type Inode, isFile, ROOT_ID } from './copy/tree.ts'
+import { type Inode, isFile, PERMISSIONS, ROOT_ID } from './copy/tree.ts'
+import { IS_ROOT, idsOf } from './fuse/owners.ts'
 import { Replay } from './log/replay.ts'
 import { type FileSource, restore } from './log/restore.ts'
 import type { LogEntry } from './store.ts'
 import { Turns } from './turns.ts'
 
-/** The files get another owner than they had, so they lose the bits that run them as the owner. */
+/** The files may get another owner than they had, so they lose the bits that run them as it. */
 const KEPT_MODE = 0o1777
 const PARALLEL_SYNCS = 16
 
@@ -64,6 +65,7 @@ export async function unfold(
       folders.push([inode, path])
     } else if (inode.target !== undefined) {
       fs.symlinkSync(Buffer.from(inode.target, 'latin1'), path)
+      if (hasOwner(inode)) fs.lchownSync(path, idsOf(inode).uid, idsOf(inode).gid)
       fs.lutimesSync(path, ...timesOf(inode))
     } else if (isFile(inode)) {
       const first = firstPaths.get(inode)
@@ -83,11 +85,14 @@ export async function unfold(
   return files
 }
 
+const hasOwner = ({ uid, gid }: Inode): boolean => IS_ROOT && (uid !== null || gid !== null)
+
 async function finish([inode, path]: readonly [Inode, Buffer]): Promise<void> {
   const handle = await open(path)
   try {
+    if (hasOwner(inode)) await handle.chown(idsOf(inode).uid, idsOf(inode).gid)
     await handle.utimes(...timesOf(inode))
-    await handle.chmod(inode.mode & KEPT_MODE)
+    await handle.chmod(inode.mode & (inode.entries === undefined ? KEPT_MODE : PERMISSIONS))
     await handle.sync().catch(unlessUnsupported)
   } finally {
     await handle.close()

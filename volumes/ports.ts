@@ -6,7 +6,6 @@
  * new connection waits, and no request is repeated.
  */
 import { once } from 'node:events'
-import { readFile } from 'node:fs/promises'
 import { createServer, type Server, type Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -18,7 +17,7 @@ import { type PrimaryRecord, primaryOf } from '../protocol/volume-records.ts'
 import type { Route } from '../protocol/volumes.ts'
 import type { Primary } from './primary.ts'
 import type { VolumeStore } from './store.ts'
-import { dialTarget } from './targets.ts'
+import { listeners } from './targets.ts'
 import { Visitors } from './visitors.ts'
 
 /** A new connection waits this long for a primary whose program listens. */
@@ -68,8 +67,6 @@ export class Ports {
   readonly #visitors = new Visitors()
   #primary: Primary | null = null
   #record: PrimaryRecord | null = null
-  /** The last term whose ports were compared with this machine's. */
-  #checkedTerm = 0
 
   constructor(parts: PortsParts) {
     this.#parts = parts
@@ -153,13 +150,12 @@ export class Ports {
   async #toProgram({ port, visitor }: Pick<Route, 'port' | 'visitor'>): Promise<Joiner | null> {
     const primary = this.#primary
     const target = this.#parts.mappings.find(({ listen }) => listen === port)?.target
-    if (!primary?.isServing || target === undefined) return null
-    let program = await dialTarget(target)
-    if (program !== null && visitor !== undefined) {
-      const host = `${program.remoteAddress}`
-      program.destroy()
-      program = await this.#visitors.dial(visitor, { host, port: target }).catch(() => null)
-    }
+    const dialled = target === undefined ? null : await primary?.targets?.dial(target)
+    if (!dialled || primary === null) return null
+    const program =
+      visitor === undefined
+        ? dialled.socket
+        : await this.#visitors.dial(visitor, dialled).catch(() => null)
     if (program === null) return null
     return (caller) => {
       this.#local.add(caller.once('close', () => this.#local.delete(caller)))
@@ -172,7 +168,6 @@ export class Ports {
     const { client, keys } = this.#parts.store
     const { signal } = this.#closed
     const use = (record: PrimaryRecord | null): void => {
-      if (record?.ports && record.term !== this.#checkedTerm) this.#warnOfOtherPorts(record)
       this.#record = record
       for (const [caller, term] of this.#remote)
         if (term !== record?.term) setTimeout(() => cutOff(caller), DRAIN_MS_MAX).unref()
@@ -187,25 +182,9 @@ export class Ports {
     }
   }
 
-  #warnOfOtherPorts({ term, machine, ports = [] }: PrimaryRecord): void {
-    this.#checkedTerm = term
-    for (const { listen } of this.#parts.mappings) {
-      if (ports.includes(listen)) continue
-      this.#parts.say(
-        `warning: port ${listen} gets no answers, because the primary ${machine} listens on ${ports.join(', ') || 'no port'}. --port must begin with the same port on every machine`,
-      )
-    }
-  }
-
   async #warnIfExposed(warned: Set<number>): Promise<void> {
-    const tables = ['tcp', 'tcp6'].map((name) =>
-      readFile(`/proc/net/${name}`, 'latin1').catch(() => ''),
-    )
-    const listening = (await Promise.all(tables)).join('').matchAll(/: (\w+):(\w{4}) \w+:0000 0A /g)
-    for (const [, address = '', hex = ''] of listening) {
-      const port = Number.parseInt(hex, 16)
-      const isLoopback = /^(0{16}FFFF0000)?\w{6}7F$|^0{24}01000000$/.test(address)
-      if (isLoopback || warned.has(port)) continue
+    for (const { port, isPublic } of await listeners()) {
+      if (!isPublic || warned.has(port)) continue
       if (!this.#parts.mappings.some(({ target }) => target === port)) continue
       warned.add(port)
       this.#parts.say(

@@ -26,6 +26,8 @@ export class Runner {
   revision: () => number = () => 0
   /** Why the copy is not current. */
   problem: string | undefined
+  /** As in `RunnerRecord`. */
+  stray: string | undefined
   readonly #store: VolumeStore
   readonly #ttlMs: number
   #failure: { readonly text: string; readonly ageMs: () => number } | null = null
@@ -94,6 +96,7 @@ export class Runner {
       behindMs: behindMs - (behindMs % BEHIND_STEP_MS),
       ...(this.copy && { sizeBytes: this.#sizeOf(this.copy, revision) }),
       ...(this.problem && { problem: this.problem.slice(0, PROBLEM_CHARS_MAX) }),
+      ...(this.stray && { stray: this.stray.slice(-PROBLEM_CHARS_MAX) }),
       ...(failure && { failure: failure.slice(0, PROBLEM_CHARS_MAX) }),
     }
   }

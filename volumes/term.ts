@@ -30,7 +30,11 @@ export interface TermParts {
    * The `run` that is to be the primary, or a command such as `undo volume`. A command's writes are
    * repeated only through an outage, and fail if they are refused.
    */
-  readonly candidate: { readonly id: string; readonly isCommand?: boolean }
+  readonly candidate: {
+    readonly id: string
+    readonly isCommand?: boolean
+    readonly stopMs?: number
+  }
 }
 
 export class Term {
@@ -93,8 +97,13 @@ export class Term {
   /**
    * Applies the steps, after those of all earlier calls. It rejects only once the term has ended.
    */
-  commit(steps: readonly Step[]): Promise<void> {
-    const result = this.#last.then(() => this.#commit(steps))
+  async commit(steps: readonly Step[]): Promise<void> {
+    await this.commitAfter(null, steps)
+  }
+
+  /** Like `commit`, but applies nothing and returns false if the key `predecessor` is absent. */
+  commitAfter(predecessor: string | null, steps: readonly Step[]): Promise<boolean> {
+    const result = this.#last.then(() => this.#commit(predecessor, steps))
     this.#last = result.catch(() => {})
     return result
   }
@@ -173,33 +182,44 @@ export class Term {
     }
   }
 
-  async #commit(steps: readonly Step[]): Promise<void> {
+  async #commit(predecessor: string | null, steps: readonly Step[]): Promise<boolean> {
     const { client, keys } = this.store
     const before = `${this.#steps}`
-    const after = `${++this.#steps}`
-    const isApplied = await this.persist(async (signal) => {
+    const after = `${this.#steps + 1}`
+    const reached = await this.persist(async (signal) => {
       const outcome = await client.txn(
         {
           if: [
             [keys.primary, 'createRevision', '=', this.number],
             [keys.step, 'value', '=', before],
+            ...(predecessor === null ? [] : [[predecessor, 'createRevision', '>', 0] as const]),
           ],
           do: [['put', keys.step, after, { lease: this.lease.id }], ...steps],
           else: [['get', keys.step]],
         },
         { signal },
       )
-      if (outcome.succeeded) return true
+      if (outcome.succeeded) return after
       // An earlier attempt may have been applied.
       const [step] = outcome.results
-      return step?.lease === this.lease.id && `${Buffer.from(step.value)}` === after
+      return step?.lease === this.lease.id ? `${Buffer.from(step.value)}` : null
     })
-    if (isApplied) return
+    if (reached === before && predecessor !== null) return false
+    this.#steps++
+    if (reached === after) return true
     void this.lease.release()
     throw new Error('this machine is no longer the primary')
   }
 }
 
-function primaryValue({ id, isCommand }: TermParts['candidate'], more: object = {}): string {
-  return JSON.stringify({ machine: hostname(), runner: isCommand ? undefined : id, ...more })
+function primaryValue(
+  { id, isCommand, stopMs }: TermParts['candidate'],
+  more: object = {},
+): string {
+  return JSON.stringify({
+    machine: hostname(),
+    runner: isCommand ? undefined : id,
+    stopMs,
+    ...more,
+  })
 }

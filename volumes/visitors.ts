@@ -8,6 +8,7 @@
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { connect, type Socket } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { listenOnLoopback } from '../base/streams.ts'
 import { callerOf } from '../functions/caller.ts'
 import { HttpServer, refuseOn } from '../functions/http-server.ts'
@@ -16,8 +17,9 @@ import { refuse } from '../functions/serving/pass-back.ts'
 import { hostNameOf } from '../objects/s3/host-style.ts'
 import { FOREIGN_PAGE, isFromForeignPage, USUAL_S3_PORTS } from '../protocol/proxy.ts'
 import type { Visitor } from '../protocol/volumes.ts'
+import type { Dialled } from './targets.ts'
 
-/** Programs believe these headers if they come from loopback, so a visitor must not set them. */
+/** Programs believe these headers if they come from their proxy, so a visitor must not set them. */
 const DROPPED = [
   ...['forwarded', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto'],
   ...['x-real-ip', 'cf-connecting-ip'],
@@ -25,7 +27,8 @@ const DROPPED = [
 
 interface Visit {
   readonly visitor: Visitor
-  readonly forwarder: Forwarder
+  readonly forwarder: Forwarder | null
+  readonly isOwn: () => boolean
 }
 
 export class Visitors {
@@ -49,8 +52,15 @@ export class Visitors {
   })
   #port: Promise<number> | undefined
 
-  /** Returns a connection whose requests go to the program at `target`. */
-  async dial(visitor: Visitor, target: { host: string; port: number }): Promise<Socket> {
+  /** Returns a connection whose requests go where `program` leads, which it closes. */
+  async dial(visitor: Visitor, { socket: program, isOwn }: Dialled): Promise<Socket> {
+    const localAddress = addressBeyondLoopback(`${program.remoteFamily}`)
+    const target = localAddress && {
+      host: `${program.remoteAddress}`,
+      port: Number(program.remotePort),
+      localAddress,
+    }
+    program.destroy()
     this.#port ??= listenOnLoopback(this.#http.server)
     const port = await this.#port
     const socket = connect({ host: '127.0.0.1', port, noDelay: true, allowHalfOpen: true })
@@ -64,9 +74,11 @@ export class Visitors {
       ...['x-forwarded-proto', 'domain' in visitor ? 'https' : 'http'],
     ]
     // A program may close an idle connection at any time, and would fail the request that meets it.
-    const forwarder = new Forwarder({ target, added, dropped: DROPPED, closesConnections: true })
+    const forwarder = target
+      ? new Forwarder({ target, added, dropped: DROPPED, closesConnections: true })
+      : null
     const { localPort } = socket
-    this.#visits.set(localPort, { visitor, forwarder })
+    this.#visits.set(localPort, { visitor, forwarder, isOwn })
     return socket.once('close', () => this.#visits.delete(localPort))
   }
 
@@ -78,8 +90,10 @@ export class Visitors {
     { socket, method, headers }: IncomingMessage,
     refused: (status: number, text: string) => void,
   ): Forwarder | null {
-    const { visitor, forwarder = null } = this.#visits.get(socket.remotePort) ?? {}
-    if (visitor === undefined) socket.destroy()
+    const { visitor, forwarder = null, isOwn } = this.#visits.get(socket.remotePort) ?? {}
+    if (visitor === undefined || !isOwn?.()) socket.destroy()
+    else if (forwarder === null)
+      refused(502, 'the program must listen on 127.0.0.1, not only on ::1')
     else if ('domain' in visitor) {
       if (hostNameOf(headers.host ?? '') === visitor.domain) return forwarder
       refused(421, 'Host must be the domain for which this connection was opened')
@@ -89,4 +103,15 @@ export class Visitors {
     }
     return null
   }
+}
+
+/**
+ * Returns the address from which visitors reach the program. Many programs let loopback in without
+ * a login, so it is one of the machine's others. A machine without a network has only 127.0.0.2.
+ */
+function addressBeyondLoopback(family: string): string | undefined {
+  const own = Object.values(networkInterfaces())
+    .flatMap((addresses) => addresses ?? [])
+    .find((one) => one.family === family && !one.internal && !one.scopeid)
+  return own?.address ?? (family === 'IPv4' ? '127.0.0.2' : undefined)
 }

@@ -13,12 +13,13 @@ import { FileSystem } from './fuse/file-system.ts'
 import { untilAskedToYield } from './handover.ts'
 import { writeBase } from './log/base-writer.ts'
 import { LogReader } from './log/log-reader.ts'
-import { restore } from './log/restore.ts'
 import { Primary, type PrimaryParts, type TermEnd } from './primary.ts'
-import { Program } from './program.ts'
+import { Program } from './program/program.ts'
+import { Restorer } from './restorer.ts'
 import { Runner } from './runner.ts'
+import { adoptSettings, matcherOf, requireSettings } from './settings.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
-import { whyTargetsAreTaken } from './targets.ts'
+import { reserveTargets } from './targets.ts'
 import { Term } from './term.ts'
 
 const RETRY_MS = { first: 200, max: 10_000 }
@@ -27,6 +28,8 @@ const ABSTAIN_MS = 10_000
 /** If machines start together, the one that has files should create the volume. */
 const EMPTY_START_MS = 1000
 const STRAY_CHECK_MS = 5000
+/** A restore that has failed this often is more than a race with the primary. */
+const FAILED_RESTORES_MAX = 2
 /** These errors do not pass by themselves. */
 const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
 
@@ -38,6 +41,7 @@ const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
 const isRotation = (error: unknown): boolean => (error as Error).message === TOKEN_EXPIRED
 
 export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'> {
+  readonly keepsLinks: boolean
   readonly store: VolumeStore
   readonly folder: VolumeFolder
   readonly ttlMs: number
@@ -48,7 +52,9 @@ export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'
 export class Volume {
   readonly #parts: VolumeParts
   readonly #runner: Runner
+  readonly #restorer: Restorer
   readonly #ending: AbortController
+  #failedRestores = 0
   #abstainsUntilMs = 0
   #generation = 0
   #lastLine = ''
@@ -58,18 +64,21 @@ export class Volume {
     this.#ending = linkedSignal(parts.stop)
     this.#parts = { ...parts, stop: this.#ending.signal }
     this.#runner = new Runner(parts.store, parts.ttlMs)
+    this.#restorer = new Restorer(parts.store, parts.folder)
   }
 
   /**
    * Resolves after the stop, or when the program has ended with exit code 0. Rejects if changes of
-   * the program could not be stored at the stop.
+   * the program could not be stored at the stop, or if it had to be killed.
    */
   async run(): Promise<void> {
     await this.#tryMount()
     const ended = new AbortController()
     const reporting = this.#runner.run(ended.signal)
     reporting.catch(() => this.#ending.abort())
+    const check = setInterval(() => this.#noteStrayFiles(), STRAY_CHECK_MS)
     await this.#rounds().finally(() => {
+      clearInterval(check)
       ended.abort()
       return reporting
     })
@@ -80,6 +89,12 @@ export class Volume {
     while (!stop.aborted) {
       const end = await this.#round().catch((error) => this.#recover(error))
       if (end === 'finished') return
+      if (end === 'cut short')
+        throw new CommandError(
+          'timeout',
+          'the program was killed before it had stopped. The cluster has what it had written until then',
+          'Give it more time with --stop-timeout',
+        )
       if (end === 'failing') {
         this.#say('the program keeps failing here, so another machine may take over')
         this.#abstainsUntilMs = performance.now() + ABSTAIN_MS
@@ -97,11 +112,23 @@ export class Volume {
 
   /** A machine that cannot mount must say so now, and not when it has to take over. */
   async #tryMount(): Promise<void> {
-    const { folder, env, isLocal } = this.#parts
+    const { folder, env, covers } = this.#parts
     const copy = LocalCopy.empty(folder.contents, 0o700)
-    const files = new FileSystem({ copy, isLocal, log() {} })
-    const parts = { folder: folder.path, env, files, room: () => null, onFailure() {} }
-    const code = await new Program({ ...parts, command: ['true'], cwd: '/' }).ended
+    const files = new FileSystem({ copy, isLocal: () => false, log() {} })
+    const parts = {
+      folder: folder.path,
+      env,
+      files,
+      room: () => null,
+      onFailure() {},
+      synced: null,
+    }
+    const code = await new Program({
+      ...parts,
+      covers: await covers(),
+      command: ['true'],
+      cwd: '/',
+    }).ended
     if (code !== 0 && code !== null)
       throw new CommandError(
         'unsupported',
@@ -125,7 +152,7 @@ export class Volume {
 
   /** Restores the copy, keeps it current, and takes over. */
   async #round(): Promise<TermEnd | null> {
-    const { folder, stop } = this.#parts
+    const { settings, stop } = this.#parts
     this.#runner.reset()
     const base = await this.#ask(() => this.#parts.store.base(stop))
     if (base === null) return this.#create()
@@ -136,29 +163,76 @@ export class Volume {
       this.#abstainsUntilMs = 0
       this.#generation = store.generation
     }
+    requireSettings(store.name, base, settings)
     await this.#join(base)
-    folder.contents.close()
-    const copy = await restore({ store, contents: folder.contents, signal: stop }, base)
-    const reader = new LogReader(store, copy, stop)
+    let copy: LocalCopy
+    try {
+      copy = await this.#restorer.restore(base, stop)
+    } catch (error) {
+      return this.#repair(store, error as Error)
+    }
+    this.#failedRestores = 0
+    const reader = new LogReader(store, copy, stop, this.#restorer.incoming)
     Object.assign(this.#runner, { copy, revision: () => reader.revision })
     let term: Term | null = null
+    let current: BaseRecord
     try {
       term = await this.#followUntilElected(store, reader)
       const { ended } = term
       await reader.catchUp((request) => this.#ask(request, ended))
-      const current = await this.#ask(() => store.base(ended), ended)
-      if (current?.volumeId !== base.volumeId) throw new Outdated('the volume was replaced')
-      return await this.#lead(term, copy, current)
+      current = reader.base as BaseRecord
+      if (current.volumeId !== base.volumeId) throw new Outdated('the volume was replaced')
+    } catch (error) {
+      await term?.lease.release()
+      await this.#save(copy, reader.base ?? base)
+      throw error
     } finally {
       reader.close()
-      await term?.lease.release()
+    }
+    return this.#lead(term, copy, current)
+  }
+
+  /** Takes over with the local copy if that is whole, and otherwise throws `failure` again. */
+  async #repair(store: VolumeStore, failure: Error): Promise<TermEnd | null> {
+    const { stop } = this.#parts
+    if (
+      ++this.#failedRestores <= FAILED_RESTORES_MAX ||
+      stop.aborted ||
+      (await store.primary(stop))
+    )
+      throw failure
+    if ((await this.#restorer.currentCheckpoint(store, stop)) === null)
+      throw new Error(
+        `${failure.message}. If that stays so, start the machine that was the primary last, or go back with \`undo volume ${store.name}\``,
+      )
+    const term = await this.#begin(store)
+    if (term === null) throw failure
+    this.#say(
+      `the cluster cannot supply the volume, and is repaired from this machine's copy: ${failure.message}`,
+    )
+    const forget = onAbort(stop, () => void term.lease.release())
+    try {
+      const repaired = await this.#restorer.repair(term).finally(forget)
+      if (repaired === null) throw failure
+      this.#failedRestores = 0
+      return await this.#lead(term, repaired.copy, repaired.base)
+    } finally {
+      await term.lease.release()
     }
   }
 
+  async #save(copy: LocalCopy, base: BaseRecord): Promise<void> {
+    await this.#restorer
+      .save(copy, base)
+      .catch(({ message }) => this.#say(`the local copy has no checkpoint: ${message}`))
+  }
+
   async #followUntilElected(store: VolumeStore, reader: LogReader): Promise<Term> {
-    const { stop } = this.#parts
+    const { stop, settings } = this.#parts
     for (;;) {
       const revision = await reader.catchUp((request) => this.#ask(request))
+      requireSettings(store.name, reader.base as BaseRecord, settings)
+      await this.#restorer.incoming.clear()
       this.#pauseMs = RETRY_MS.first
       this.#runner.problem = undefined
       const primary = await this.#ask(() => store.primary(stop))
@@ -178,11 +252,12 @@ export class Volume {
   }
 
   #begin(store: VolumeStore): Promise<Term | null> {
-    return this.#ask(() => Term.begin({ ...this.#parts, store, candidate: this.#runner }))
+    const candidate = { id: this.#runner.id, stopMs: this.#parts.stopMs }
+    return this.#ask(() => Term.begin({ ...this.#parts, store, candidate }))
   }
 
   async #create(): Promise<TermEnd | null> {
-    const { store, folder, isLocal, stop } = this.#parts
+    const { store, folder, settings, keepsLinks, say, stop } = this.#parts
     folder.requireUnused()
     await this.#ask(() => store.requireFreeKeys(stop))
     if (!folder.hasFiles) {
@@ -198,19 +273,22 @@ export class Volume {
     const forget = onAbort(stop, () => void term.lease.release())
     try {
       if ((await store.base(term.ended)) !== null) return null
-      const problem = await whyTargetsAreTaken(this.#parts.targets)
-      if (problem !== null) throw new CommandError('io', problem, 'Stop that process first')
+      const { problem, release } = await reserveTargets(this.#parts.targets)
+      release()
+      if (problem !== null)
+        throw new CommandError('io', problem, 'Stop that process, or give the program another port')
       if (folder.hasFiles) {
         this.#say(`storing the files of ${folder.path} in the cluster`)
         await term.commit([['put', store.keys.importing, hostname()]])
       } else if (await this.#waitsForImport()) return null
       const volumeId = randomUUID()
-      const copy = await folder.import(volumeId, isLocal, term.ended).catch((error) => {
+      const options = { isLocal: matcherOf(settings), keepsLinks, say }
+      const copy = await folder.import(volumeId, options, term.ended).catch((error) => {
         if (error instanceof CommandError || term.ended.aborted) throw error
         throw new CommandError('io', `the volume was not created: ${error.message}`)
       })
       const log = { cut: () => 0, stored: async () => {} }
-      const { base } = await writeBase({ term, copy, log }, { volumeId })
+      const { base } = await writeBase({ term, copy, log }, { volumeId, settings })
       forget()
       await this.#join(base)
       return await this.#lead(term, copy, base)
@@ -237,8 +315,28 @@ export class Volume {
       this.#say(`the cluster has the folder's files, and the originals are in ${folder.originals}`)
   }
 
-  /** Returns null if the program was stopped for another primary. */
-  async #lead(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd | null> {
+  /** Ends the term. Returns null if the program was stopped for another primary. */
+  async #lead(term: Term, copy: LocalCopy, given: BaseRecord): Promise<TermEnd | null> {
+    const { settings } = this.#parts
+    let base = given
+    try {
+      requireSettings(term.store.name, base, settings)
+      base = await adoptSettings(term, base, settings, copy.tree)
+      return await this.#runProgram(term, copy, base, (last) => {
+        base = last
+      })
+    } finally {
+      await term.lease.release()
+      await this.#save(copy, base)
+    }
+  }
+
+  async #runProgram(
+    term: Term,
+    copy: LocalCopy,
+    base: BaseRecord,
+    noteBase: (last: BaseRecord) => void,
+  ): Promise<TermEnd | null> {
     const { folder, serve, stop } = this.#parts
     const runner = this.#runner
     Object.assign(runner, { copy, problem: undefined, revision: () => Number.POSITIVE_INFINITY })
@@ -255,29 +353,30 @@ export class Volume {
     const parts = { ...this.#parts, folder: folder.path, stop: ending.signal, noteFailure }
     const primary = new Primary(parts, term, copy, base)
     const drain = serve(primary)
-    const check = setInterval(() => this.#warnOfStrayFiles(), STRAY_CHECK_MS)
     try {
       const end = await primary.run()
       if (term.refusal !== null) throw term.refusal
-      return hasYielded && end === 'finished' ? null : end
+      return hasYielded && (end === 'finished' || end === 'cut short') ? null : end
     } finally {
-      clearInterval(check)
+      noteBase(primary.base)
       ending.abort()
       await drain()
     }
   }
 
   /** A process that the program only asks to start, such as a Docker container, lacks the mount. */
-  #warnOfStrayFiles(): void {
-    const { folder } = this.#parts
+  #noteStrayFiles(): void {
+    const { folder, say } = this.#parts
+    const before = this.#runner.stray
     try {
-      if (!folder.hasFiles) return
+      this.#runner.stray = folder.stray
     } catch {
       return
     }
-    this.#say(
-      `warning: a process that is no child of the program has written into ${folder.path}. Those files are not in the volume, and are not replicated`,
-    )
+    if (before === undefined && this.#runner.stray !== undefined)
+      say(
+        `warning: a process that is no child of the program has written ${this.#runner.stray}. That is not in the volume, and is not replicated`,
+      )
   }
 
   /** Repeats a request through an outage, which is no reason to restore the copy again. */

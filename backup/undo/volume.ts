@@ -146,11 +146,17 @@ export class VolumeUndo {
     }
     // The machines' folders stay valid if the volume keeps its id.
     const volumeId = present?.volumeId ?? (store.name === this.#from ? base.volumeId : randomUUID())
+    // The machines' lines stay valid too. A copy takes the settings of its first `run`.
+    const { settings } = present ?? (store.name === this.#from ? base : {})
     const own = rangeOf(toBytes(store.keys.log))
     this.mayHaveChanged = true
     await term.commit([
       ...steps,
-      ['put', store.keys.base, JSON.stringify({ ...base, volumeId, generation: term.number })],
+      [
+        'put',
+        store.keys.base,
+        JSON.stringify({ ...base, volumeId, settings, generation: term.number }),
+      ],
       ['deleteRange', { from: store.allLogs.from, to: own.from }],
       ['deleteRange', { from: own.to as Uint8Array, to: store.allLogs.to }],
     ])

@@ -218,10 +218,10 @@ async function guardOf(
   items: readonly KvItem[],
   { signal }: View,
 ): Promise<DeleteGuard> {
-  const { DeleteGuard, keysUnder, volumesAmong } = await import('../undo/before-delete.ts')
+  const { DeleteGuard, keysUnder, requireNoVolume } = await import('../undo/before-delete.ts')
   const deleted = isWider ? [] : items
-  const volumes = await volumesAmong(client, deleted, { signal })
-  return new DeleteGuard({ ...keysUnder(key, deleted, volumes), isWider }, isWithoutPoint)
+  await requireNoVolume(client, deleted, { signal })
+  return new DeleteGuard({ ...keysUnder(key, deleted), isWider }, isWithoutPoint)
 }
 
 /**

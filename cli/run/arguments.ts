@@ -1,6 +1,7 @@
 /** Reads the command line of `run`. */
 import { isIP } from 'node:net'
-import ignore from 'ignore'
+import { durationOf } from '../../client/locate/wanted.ts'
+import { PATTERNS_MAX, type VolumeSettings } from '../../protocol/volume-records.ts'
 import { checkVolumeName } from '../../volumes/name.ts'
 import type { PortMapping } from '../../volumes/ports.ts'
 import { type Invocation, switchFlag, textFlag, UsageError } from '../command.ts'
@@ -10,11 +11,14 @@ export interface RunArguments {
   readonly command: readonly string[]
   readonly folder: string
   readonly mappings: readonly PortMapping[]
-  /** Takes a path whose bytes the string holds as Latin-1. */
-  readonly isLocal: (path: string) => boolean
+  readonly settings: VolumeSettings
+  readonly stopMs: number
+  readonly keepsLinks: boolean
   readonly isService: boolean
 }
 
+/** The default is that of systemd. */
+const STOP_MS = { default: 90_000, min: 1000, max: 86_400_000 }
 const EXAMPLE = 'For example: run notes --volume ./data --port 8080:3000 -- ./notes-server'
 
 export function argumentsOf(invocation: Invocation): RunArguments {
@@ -42,10 +46,29 @@ export function argumentsOf(invocation: Invocation): RunArguments {
   const isService = switchFlag(invocation, 'service')
   if (!isService && textFlag(invocation, 'run-as') !== null)
     throw new UsageError('--run-as needs --service')
-  return { name, command, folder, mappings, isService, isLocal: matcherOf(invocation) }
+  const stopMs = durationOf(invocation, 'stop-timeout') ?? STOP_MS.default
+  if (stopMs < STOP_MS.min || stopMs > STOP_MS.max)
+    throw new UsageError(
+      `--stop-timeout must be between 1s and 24h, but is ${textFlag(invocation, 'stop-timeout')}, which means ${stopMs} ms`,
+    )
+  const settings = settingsOf(
+    invocation,
+    mappings.map(({ listen }) => listen),
+  )
+  const keepsLinks = switchFlag(invocation, 'keep-links')
+  return {
+    name,
+    command,
+    folder,
+    mappings,
+    isService,
+    settings,
+    stopMs: Math.ceil(stopMs),
+    keepsLinks,
+  }
 }
 
-function mappingOf(text: string): PortMapping {
+export function mappingOf(text: string): PortMapping {
   const [, given = '127.0.0.1', ...ports] = /^(?:(.+):)?(\d+):(\d+)$/.exec(text) ?? []
   const host = given.replace(/^\[(.*)\]$/, '$1')
   const [listen = 0, target = 0] = ports.map(Number)
@@ -57,11 +80,15 @@ function mappingOf(text: string): PortMapping {
   )
 }
 
-function matcherOf({ flags }: Invocation): RunArguments['isLocal'] {
-  const patterns = ((flags.local ?? []) as readonly string[]).map((one) =>
-    one.replace(/^\.\//, '/'),
-  )
-  if (patterns.length === 0) return () => false
-  const matcher = ignore({ ignorecase: false, allowRelativePaths: true }).add(patterns)
-  return (path) => matcher.ignores(`${Buffer.from(path, 'latin1')}`)
+/** Reads `--local` and `--fsync`. */
+export function settingsOf(invocation: Invocation, ports: readonly number[]): VolumeSettings {
+  const patterns = (invocation.flags.local ?? []) as readonly string[]
+  const { count, chars } = PATTERNS_MAX
+  if (patterns.length > count || patterns.some(({ length }) => length > chars))
+    throw new UsageError(`--local takes at most ${count} patterns of ${chars} characters`)
+  const fsync = textFlag(invocation, 'fsync') ?? 'cluster'
+  if (fsync !== 'cluster' && fsync !== 'local')
+    throw new UsageError(`--fsync takes cluster or local, not ${JSON.stringify(fsync)}`)
+  const local = patterns.filter(Boolean).map((one) => one.replace(/^\.\//, '/'))
+  return { local, ports: [...new Set(ports)], fsync }
 }

@@ -10,6 +10,8 @@ import { ownCommand } from '../own-command.ts'
 
 /** It is set after the second start, and names the variables that were added for that. */
 const INNER_VARIABLE = 'RAFT_P2P_RUN_IN_NAMESPACE'
+/** A service gets in it, as JSON, the variables whose names systemd does not accept. */
+export const PACKED_VARIABLE = 'RAFT_P2P_RUN_VARIABLES'
 /** Without these, the threads that compress keep about 150 MiB that they have freed. */
 const MALLOC = { MALLOC_ARENA_MAX: '1', MALLOC_MMAP_THRESHOLD_: '262144' }
 const UNSHARE = ['--user', '--map-current-user', '--keep-caps']
@@ -43,10 +45,14 @@ export function requireFuse(): void {
   }
 }
 
-/** Returns the environment as the user gave it. */
-export function givenEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  const added = [INNER_VARIABLE, ...(env[INNER_VARIABLE]?.split(' ') ?? [])]
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !added.includes(name)))
+/** Returns the environment as the user gave it, but without the variables of raft-p2p. */
+export function programEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const added = env[INNER_VARIABLE]?.split(' ') ?? []
+  return Object.fromEntries(
+    Object.entries<string>({ ...JSON.parse(env[PACKED_VARIABLE] ?? '{}'), ...env }).filter(
+      ([name]) => !added.includes(name) && !name.startsWith('RAFT_P2P_'),
+    ),
+  )
 }
 
 /** It returns only in the second process, which does the work. */

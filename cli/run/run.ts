@@ -12,20 +12,20 @@ import { volumeGrantsOf } from '../../protocol/volumes.ts'
 import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
+import type { Primary } from '../../volumes/primary.ts'
+import { hiding, ownSshFiles } from '../../volumes/program/covers.ts'
 import { VolumeStore } from '../../volumes/store.ts'
 import { Volume } from '../../volumes/volume.ts'
 import { CommandError, EXIT, type Invocation, type Run, UsageError } from '../command.ts'
 import { timeoutOf, withClient } from '../connect/with-client.ts'
 import { tuneV8 } from '../node/v8-flags.ts'
-import { REPORT_VARIABLE, reportStart } from '../service/start-report.ts'
-import { onEndingSignal } from '../signals.ts'
+import { reportStart } from '../service/start-report.ts'
 import { argumentsOf, type RunArguments } from './arguments.ts'
 import { isMissing } from './installed.ts'
 import { VolumeLinks } from './links.ts'
-import { givenEnv, requireFuse, startAgain } from './namespace.ts'
-
-/** The program does not get the credentials of the cluster. */
-const NOT_INHERITED = ['RAFT_P2P_TOKEN', 'RAFT_P2P_TOPIC', REPORT_VARIABLE]
+import { programEnv, requireFuse, startAgain } from './namespace.ts'
+import { secretsOf } from './secrets.ts'
+import { RunSignals } from './signals.ts'
 
 const NODE_POLL_MS = 100
 
@@ -44,7 +44,7 @@ export const run: Run = async (invocation) => {
       'Install the program on each machine',
     )
   tuneV8()
-  onEndingSignal(() => process.exit(EXIT.ok))
+  const signals = new RunSignals()
   await waitForNode(invocation)
   // The nearest node serves a replica's reads, so that the changes cross a thin line only once.
   // Access may become strict at any time, and the write role is then not enough.
@@ -52,7 +52,7 @@ export const run: Run = async (invocation) => {
     invocation,
     'write',
     (client, _, target) =>
-      runVolume(invocation, given, { client, target }).catch((error) => {
+      runVolume(invocation, given, { client, target, signals }).catch((error) => {
         if (error?.code === 'wrong-cluster')
           throw new CommandError(
             error.code,
@@ -90,13 +90,20 @@ async function waitForNode(invocation: Invocation): Promise<void> {
 }
 
 async function runVolume(
-  { io }: Invocation,
-  { name, command, mappings, isLocal, ...given }: RunArguments,
-  { client, target }: { readonly client: Client; readonly target: Target },
+  invocation: Invocation,
+  { name, mappings, ...given }: RunArguments,
+  {
+    client,
+    target,
+    signals,
+  }: { readonly client: Client; readonly target: Target; readonly signals: RunSignals },
 ): Promise<void> {
+  const { io } = invocation
   const { electionMs = 0 } = await client.status()
   const stop = new AbortController()
-  onEndingSignal(() => stop.abort())
+  let current: Primary | undefined
+  signals.stop = () => stop.abort()
+  signals.pass = (signal) => current?.signal(signal)
   const say = (line: string): void => void io.stderr.write(`${name}: ${escapeControls(line)}\n`)
   const store = new VolumeStore(client, name)
   const folder = await VolumeFolder.open(given.folder, name)
@@ -105,19 +112,23 @@ async function runVolume(
   try {
     await ports?.listen()
     await new Volume({
+      ...given,
       store,
       folder,
-      command,
-      isLocal,
       say,
       stop: stop.signal,
       limits: LOG_LIMITS,
-      env: Object.fromEntries(
-        Object.entries(givenEnv(io.env)).filter(([key]) => !NOT_INHERITED.includes(key)),
-      ),
+      env: programEnv(io.env),
+      covers: async () => [
+        ...ownSshFiles(folder.covers),
+        ...hiding(await secretsOf(invocation), [folder.path, process.cwd()]),
+      ],
       targets: mappings.map((one) => one.target),
       ttlMs: leaseMsFor(electionMs),
-      serve: (primary) => ports?.serve(primary) ?? (async () => {}),
+      serve(primary) {
+        current = primary
+        return ports?.serve(primary) ?? (async () => {})
+      },
     }).run()
   } finally {
     ports?.close()

@@ -90,7 +90,7 @@ export function serviceTopicPath(env: Io['env'], data: string): string | null {
   return unit === undefined ? null : topicPathOf(unit, env)
 }
 
-function topicPathOf({ isSystem }: { readonly isSystem: boolean }, env: Io['env']): string {
+export function topicPathOf({ isSystem }: { readonly isSystem: boolean }, env: Io['env']): string {
   return join(isSystem ? '/etc' : configFolderOf(env), 'raft-p2p/topic')
 }
 

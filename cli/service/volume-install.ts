@@ -50,7 +50,11 @@ export async function installVolume(typed: Invocation, given: RunArguments): Pro
   }
   const topic = await (await topicNamed(wanted, topicOfFlags(wanted)))?.here()
   const texts = {
-    unit: volumeUnitText(unit, service, { uid: account.uid, umask: process.umask() }),
+    unit: volumeUnitText(unit, service, {
+      uid: account.uid,
+      umask: process.umask(),
+      stopMs: given.stopMs,
+    }),
     environment: environmentText(env),
     topic: topic === undefined ? null : `${topic}\n`,
   }

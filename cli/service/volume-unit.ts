@@ -6,7 +6,9 @@ import { dirname, join } from 'node:path'
 import { namedCluster, topicOfFlags } from '../../client/locate/named-cluster.ts'
 import { CLUSTER_FLAGS, LOCAL } from '../../client/locate/saved-contexts.ts'
 import type { Env, Wanted } from '../../client/locate/wanted.ts'
+import { isShellName } from '../../volumes/program/environment.ts'
 import { textFlag } from '../command.ts'
+import { PACKED_VARIABLE } from '../run/namespace.ts'
 import { REPORT_FILE, REPORT_VARIABLE } from './start-report.ts'
 import { type Systemd, UNIT } from './systemd.ts'
 import { literal, textOf, type Unit } from './unit.ts'
@@ -16,6 +18,9 @@ const NOT_PASSED = ['service', 'run-as', 'json', 'token', 'topic', 'topic-file',
 /** These variables describe a login or a terminal. systemd sets those that a service needs. */
 const OF_SESSION =
   /^(_|PWD|OLDPWD|SHLVL|SHELL|USER|LOGNAME|MAIL|(COLOR)?TERM|TERM_\w+|LS_COLORS|TMUX\w*|STY|(WAYLAND_)?DISPLAY|XAUTHORITY|GPG_TTY|(SSH|SUDO|DBUS|XDG_SESSION)_\w+|XDG_(RUNTIME_DIR|SEAT|VTNR)|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|SYSTEMD_EXEC_PID|RAFT_P2P_(IN_SHELL|RUN_\w+))$/
+
+/** After the program has stopped, `run` gets this long to store its last changes. */
+const STORING_SECONDS = 60
 
 type Paths = Pick<Systemd, 'name' | 'topicPath'>
 
@@ -30,7 +35,7 @@ export function environmentPathOf({ name, topicPath }: Paths): string {
 export function volumeUnitText(
   unit: Unit,
   paths: Paths,
-  { uid, umask }: Readonly<Record<'uid' | 'umask', number>>,
+  { uid, umask, stopMs }: Readonly<Record<'uid' | 'umask' | 'stopMs', number>>,
 ): string {
   return textOf(unit, {
     writer: 'run --service',
@@ -53,7 +58,7 @@ export function volumeUnitText(
       'RestartSec=3',
       '# Only `run` gets SIGTERM. It stops the program, and stores its last changes.',
       'KillMode=mixed',
-      'TimeoutStopSec=60',
+      `TimeoutStopSec=${Math.ceil(stopMs / 1000) + STORING_SECONDS}`,
       'OOMPolicy=continue',
     ],
   })
@@ -78,7 +83,7 @@ export function flagWordsOf(wanted: Wanted, topicPath: string): string[] {
   ]
 }
 
-/** Returns the variables of the service. `run` keeps the token and the topic from the program. */
+/** Returns the variables of the service. `run` keeps those of raft-p2p from the program. */
 export function environmentOf(wanted: Wanted): Env {
   // A saved context ignores the credentials in the environment, which may be another cluster's.
   const hasContext = (textFlag(wanted, 'context') ?? LOCAL) !== LOCAL
@@ -88,11 +93,14 @@ export function environmentOf(wanted: Wanted): Env {
     ...(hasContext && { RAFT_P2P_TOKEN: undefined, RAFT_P2P_TLS_CA: undefined }),
     ...(token !== null && { RAFT_P2P_TOKEN: token }),
   }
-  return Object.fromEntries(
-    Object.entries(all).filter(
-      ([name, value]) => value !== undefined && /^[a-z_]\w*$/i.test(name) && !OF_SESSION.test(name),
-    ),
+  const kept = Object.entries(all).filter(
+    ([name, value]) => value !== undefined && !OF_SESSION.test(name),
   )
+  const odd = kept.filter(([name]) => !isShellName(name))
+  return {
+    ...Object.fromEntries(kept.filter(([name]) => isShellName(name))),
+    ...(odd.length > 0 && { [PACKED_VARIABLE]: JSON.stringify(Object.fromEntries(odd)) }),
+  }
 }
 
 /** Quotes by the rules of `EnvironmentFile=` in systemd.exec(5). */

@@ -10,7 +10,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { volumeKeyOf, volumePrefixOf } from '../../protocol/volumes.ts'
+import { ownKeysText, volumeKeyOf } from '../../protocol/volumes.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
 const REFUSALS = ['unauthorised', 'bad-request', 'too-large']
@@ -104,30 +104,27 @@ export class DeleteGuard {
 }
 
 /**
- * Returns the volumes whose base or log is among these keys. A user's key may have such a name too,
- * so the status says which volumes exist, as it does when `undo keys` refuses a part of one.
+ * Throws if a volume's base or log is among these keys, before a restore point is taken for a
+ * delete that the node would refuse. A user's key may have such a name too, so it asks which
+ * volumes exist.
  */
-export async function volumesAmong(
+export async function requireNoVolume(
   client: ShellClient,
   items: readonly KvItem[],
   { signal }: Pick<View, 'signal'>,
-): Promise<string[]> {
+): Promise<void> {
   const keys = items.flatMap(({ key }) => volumeKeyOf(key) ?? [])
   const named = new Set(keys.filter(({ role }) => role !== 'leased').map(({ name }) => name))
-  if (named.size === 0) return []
+  if (named.size === 0) return
   const { volumes = [] } = await client.status({ signal })
-  return volumes.map(({ name }) => name).filter((name) => named.has(name))
+  const volume = volumes.find(({ name }) => named.has(name))
+  if (volume !== undefined) throw new CommandError('unsafe', ownKeysText(volume.name))
 }
 
 /**
- * Describes a delete of the keys with this prefix. `items` are those keys, or the first of them,
- * and `volumes` are the volumes among them.
+ * Describes a delete of the keys with this prefix. `items` are those keys, or the first of them.
  */
-export function keysUnder(
-  prefix: string | Uint8Array,
-  items: readonly KvItem[],
-  volumes: readonly string[],
-): Deletion {
+export function keysUnder(prefix: string | Uint8Array, items: readonly KvItem[]): Deletion {
   const name = typeof prefix === 'string' ? prefix : new TextDecoder().decode(prefix)
   const keys = items.map(({ key }) => new TextDecoder().decode(key))
   const [app, ...others] = new Set(keys.flatMap((key) => APP_KEY.exec(key)?.[1] ?? []))
@@ -135,17 +132,8 @@ export function keysUnder(
     const notes = others.length > 0 ? [`Repeat that for each other app, such as ${others[0]}`] : []
     return { kind: 'app', name: app ?? name.split('/')[1] ?? '', notes }
   }
-  const [own] = volumes.filter((one) => name.startsWith(volumePrefixOf(one).slice(0, -1)))
-  if (own !== undefined && volumes.length === 1) return { kind: 'volume', name: own }
   const [lost] = items.filter((item) => !isLasting(item) || isSpared(item.key, name))
   const example = lost && escapeControls(new TextDecoder().decode(lost.key))
   const note = `That leaves out the keys of leases, jobs and apps, such as ${example}`
-  return {
-    kind: 'keys',
-    name,
-    notes: [
-      ...(lost ? [note] : []),
-      ...volumes.map((one) => `The volume ${one} returns with \`undo volume ${one}\`.`),
-    ],
-  }
+  return { kind: 'keys', name, notes: lost ? [note] : [] }
 }

@@ -2,10 +2,11 @@
 import type { CommandGroup } from '../declaration.ts'
 import { CLIENT, DESTRUCTIVE } from '../flags.ts'
 import { STALE } from '../objects/commands.ts'
+import { VOLUME_SETTINGS } from '../run/commands.ts'
 
 export const VOLUMES: CommandGroup = {
   usage: 'volumes',
-  help: 'list the volumes of `run`, or move, copy or remove one',
+  help: 'list the volumes of `run`, or move, copy, change or remove one',
   actions: [
     {
       usage: 'volumes list',
@@ -25,6 +26,18 @@ export const VOLUMES: CommandGroup = {
       help: "copy a volume's files as of one instant into a new folder, while the program goes on",
       flags: { ...STALE, ...CLIENT },
       load: async () => (await import('./copy.ts')).copy,
+    },
+    {
+      usage: 'volumes set <name>',
+      help: 'replace the flags that every `run` of a volume must have',
+      notes: ['A flag that is left out gets its default. Each `run` with other flags ends.'],
+      flags: {
+        'port LISTEN,...': 'the ports on which every machine listens',
+        ...VOLUME_SETTINGS,
+        ...DESTRUCTIVE,
+        ...CLIENT,
+      },
+      load: async () => (await import('./volumes.ts')).set,
     },
     {
       usage: 'volumes remove <name>',

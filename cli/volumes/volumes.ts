@@ -1,4 +1,4 @@
-/** `volumes list`, `volumes move` and `volumes remove`. */
+/** `volumes list`, `volumes move`, `volumes set` and `volumes remove`. */
 import { commandAt } from '../../backup/undo/wanted.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
@@ -8,10 +8,22 @@ import { listed } from '../../diagnosis/finding.ts'
 import { volumeText } from '../../diagnosis/volumes.ts'
 import { holding, moveTo } from '../../volumes/handover.ts'
 import { checkVolumeName } from '../../volumes/name.ts'
+import { settingsText, storeSettings } from '../../volumes/settings.ts'
 import { VolumeStore } from '../../volumes/store.ts'
-import { CommandError, EXIT, markDone, type Run, report, switchFlag, warn } from '../command.ts'
+import {
+  CommandError,
+  EXIT,
+  markDone,
+  type Run,
+  report,
+  switchFlag,
+  textFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { OPERATOR, withClient } from '../connect/with-client.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { mappingOf, settingsOf } from '../run/arguments.ts'
 import { existing } from './named.ts'
 
 export const list: Run = async (invocation) => {
@@ -76,6 +88,47 @@ export const move: Run = (invocation) => {
     },
     { prefersAdmin: true },
   )
+}
+
+export const set: Run = (invocation) => {
+  const name = checkVolumeName(invocation.args[0])
+  const settings = settingsOf(
+    invocation,
+    textFlag(invocation, 'port')?.split(',').map(portOf) ?? [],
+  )
+  return withClient(
+    invocation,
+    'write',
+    async (client) => {
+      const store = new VolumeStore(client, name)
+      const { settings: before } = await existing(store)
+      const what = [
+        `This gives the volume ${name} ${settingsText(settings)}${before ? `, in place of ${settingsText(before)}` : ''}.`,
+        'Its program is stopped, and each `run` with other flags ends.',
+        ...(settings.local.some((one) => !before?.local.includes(one))
+          ? ['A file that --local matches leaves the cluster when the program replaces it.']
+          : []),
+      ].map((line) => escapeControls(line))
+      if (!(await mayProceed(invocation, { what, value: { name, ...settings } }))) return EXIT.ok
+      const say = (line: string): void => warn(invocation.io, line)
+      await holding(store, say, async (term) =>
+        storeSettings(term, await existing(store), settings),
+      )
+      return report(invocation, { name, ...settings }, [
+        escapeControls(
+          `The volume ${name} has ${settingsText(settings)}. Start \`run\` with that on each machine.`,
+        ),
+      ])
+    },
+    { prefersAdmin: true },
+  )
+}
+
+/** It also takes a port as `run` does. */
+function portOf(text: string): number {
+  if (text.includes(':')) return mappingOf(text).listen
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= 65_535) return Number(text)
+  throw new UsageError(`--port takes a port such as 8080, not ${JSON.stringify(text)}`)
 }
 
 export const remove: Run = (invocation) => {

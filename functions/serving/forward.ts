@@ -34,7 +34,9 @@ const IS_NODE = !('Deno' in globalThis || 'Bun' in globalThis)
 
 export interface ForwarderParts {
   /** A process of the built-in engine has a port, and one of workerd a Unix socket. */
-  readonly target: { readonly host: string; readonly port: number } | { readonly path: string }
+  readonly target:
+    | { readonly host: string; readonly port: number; readonly localAddress?: string }
+    | { readonly path: string }
   /** Returns the names and values of the headers that the host adds. */
   readonly added: (incoming: IncomingMessage) => string[]
   /** The headers that a caller may not send, beside PEER_HEADER. */

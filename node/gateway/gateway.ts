@@ -419,9 +419,14 @@ export class Gateway {
       confirmAdmin: this.#epochs.confirmAdmin,
       checkAdmin: this.#epochs.checkAdmin,
       openFiles: this.#options.openFiles,
-      guardsApps: () => store.isStrict,
-      strictRefusal: (operation) =>
-        store.strictRefusal(operation, admitted.user, admitted.role === 'admin'),
+      keyRefusal: (operation, isAdmin) =>
+        this.#options.keyValue === false
+          ? null
+          : store.keyRefusal(
+              operation,
+              { user: admitted.user, isAdmin },
+              admitted.role === 'admin',
+            ),
       manageUsers: (operation, args) =>
         store.detached(caller, (call) => runUserOperation(store.users, call, operation, args)),
     })

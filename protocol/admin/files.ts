@@ -30,7 +30,7 @@ import {
   WHOLE,
 } from './fields.ts'
 import { BUCKET, BYTES, KEY_PART, KEYS, PATH, READING, VERSIONS } from './object-fields.ts'
-import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
+import { ADMIN_WRITE, type Rows } from './row.ts'
 
 const READ = { role: 'read', effect: 'read', command: null } as const
 const WRITE = { role: 'write', effect: 'write', command: null } as const
@@ -139,9 +139,8 @@ export const FILE_OPERATIONS = {
     result: NOTHING,
   },
   'files.check': {
-    ...ADMIN_READ,
+    ...READ,
     summary: 'check the copies of one page of a bucket',
-    command: null,
     filesType: 'check',
     args: { bucket: BUCKET, after: KEY_PART, listsSingle: optional(FLAG) },
     result: unchecked<CheckedPage>(),

@@ -61,6 +61,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_IN_SHELL: null,
   RAFT_P2P_RUN_IN_NAMESPACE: null,
   RAFT_P2P_RUN_REPORT: null,
+  RAFT_P2P_RUN_VARIABLES: null,
 }
 
 /** `env.NAME`, and `'RAFT_P2P_NAME'` as a whole string. */

@@ -11,7 +11,15 @@ export interface Place {
   readonly name: string
 }
 
-export interface Attributes {
+/**
+ * Absent or null means the user or the group of `run`, whose numbers may differ between machines.
+ */
+export interface Owner {
+  readonly uid?: number | null
+  readonly gid?: number | null
+}
+
+export interface Attributes extends Owner {
   readonly mode?: number
   readonly size?: number
   readonly atimeUs?: number
@@ -19,12 +27,13 @@ export interface Attributes {
 }
 
 export type Edit =
-  | (Place & {
-      readonly type: 'create'
-      readonly id: number
-      readonly mode: number
-      readonly target?: string
-    })
+  | (Place &
+      Owner & {
+        readonly type: 'create'
+        readonly id: number
+        readonly mode: number
+        readonly target?: string
+      })
   | (Place & { readonly type: 'link'; readonly id: number })
   | (Place & { readonly type: 'remove' })
   | (Place & { readonly type: 'rename'; readonly to: Place })

@@ -10,9 +10,11 @@ import { crc32 } from 'node:zlib'
 import type { Inode } from './tree.ts'
 
 const OPEN_FILES_MAX = 128
-const BLOCK_BYTES = 16 * 1024
+export const BLOCK_BYTES = 16 * 1024
 /** No block has this checksum. */
 const NO_SUM = Number.NaN
+/** A longer hole is not searched block by block. */
+const SEARCHED_BLOCKS_MAX = 4096
 
 type File = Pick<Inode, 'id' | 'size'>
 
@@ -25,13 +27,13 @@ export function withoutEndingZeros<Bytes extends Uint8Array>(bytes: Bytes): Byte
   return bytes.subarray(0, end) as Bytes
 }
 
-/** A hole has the sum 0, and a block keeps its sum when its file grows. */
+/** Only a *hole*, a block of zeros, has the sum 0. A block keeps its sum when its file grows. */
 function sumOf(block: Uint8Array): number {
   const bytes = withoutEndingZeros(block)
-  return bytes.length === 0 ? 0 : crc32(bytes) | 0
+  return bytes.length === 0 ? 0 : crc32(bytes) | 0 || 1
 }
 
-const blockAt = (offset: number): number => Math.floor(offset / BLOCK_BYTES)
+export const blockAt = (offset: number): number => Math.floor(offset / BLOCK_BYTES)
 
 export class Contents {
   readonly folder: string
@@ -39,6 +41,8 @@ export class Contents {
   readonly #open = new Map<number, number>()
   /** The checksums of each file's blocks. */
   readonly #sums = new Map<number, number[]>()
+  /** How many of each file's blocks are no holes. */
+  readonly #filled = new Map<number, number>()
   /** Room for the two blocks that a write changes only in part. */
   readonly #edges = [Buffer.alloc(BLOCK_BYTES), Buffer.alloc(BLOCK_BYTES)] as const
 
@@ -58,14 +62,45 @@ export class Contents {
   }
 
   /**
-   * Reads whole blocks of an adopted file, and accepts them as they are. The caller must compare
-   * them with the cluster's.
+   * Reads whole blocks of a file that an earlier process has left, and accepts them as they are.
+   * The caller must compare them with the cluster's, and `adopt` the file.
    */
   learn(file: File, offset: number, blocks: Buffer): Buffer {
-    this.#readUnchecked(file, blockAt(offset), blocks)
+    if (offset === 0) this.expect(file.id, [])
+    blocks.fill(0, this.#readSome(file, offset, blocks))
     for (let at = 0; at < blocks.length && offset + at < file.size; at += BLOCK_BYTES)
       this.#note(file, blockAt(offset + at), blocks.subarray(at, at + BLOCK_BYTES))
     return blocks
+  }
+
+  /** Returns the checksums of the blocks that are no holes, in their order. */
+  sumsOf(id: number): [block: number, sum: number][] {
+    return Object.entries(this.#sums.get(id) ?? []).flatMap(([block, sum]) =>
+      sum === 0 ? [] : [[Number(block), sum] as [number, number]],
+    )
+  }
+
+  /** Replaces a file's checksums by a result of `sumsOf`. */
+  expect(id: number, sums: readonly (readonly [block: number, sum: number])[]): void {
+    this.#sums.delete(id)
+    this.#filled.delete(id)
+    for (const [block, sum] of sums) this.#setSum(id, block, sum)
+  }
+
+  /** Returns the size of the file without its holes. */
+  filledBytes({ id, size }: File): number {
+    return Math.min(size, (this.#filled.get(id) ?? 0) * BLOCK_BYTES)
+  }
+
+  isHole(id: number, block: number): boolean {
+    return (this.#sums.get(id)?.[block] ?? 0) === 0
+  }
+
+  /** Returns the first block from this one on that is no hole, or Infinity. */
+  nextFilled(id: number, first: number): number {
+    for (let block = first; block < first + SEARCHED_BLOCKS_MAX; block++)
+      if (!this.isHole(id, block)) return block
+    return this.sumsOf(id).find(([block]) => block >= first)?.[0] ?? Number.POSITIVE_INFINITY
   }
 
   /** Returns how many bytes were written. It throws only if that is none. */
@@ -104,27 +139,41 @@ export class Contents {
     fs.ftruncateSync(this.#descriptor(file), size)
     const sums = this.#sums.get(file.id) ?? []
     if (rest === null || sums.length <= last) return
+    const isDense = sums.length - last < SEARCHED_BLOCKS_MAX
+    if (isDense)
+      for (let block = last + 1; block < sums.length; block++) this.#setSum(file.id, block, 0)
+    else
+      this.expect(
+        file.id,
+        this.sumsOf(file.id).filter(([block]) => block <= last),
+      )
     sums.length = last + 1
     this.#note(file, last, rest)
   }
 
   remove(id: number): void {
     this.#close(id)
-    this.#sums.delete(id)
+    this.expect(id, [])
     fs.rmSync(this.pathOf(id), { force: true })
   }
 
+  get isEmpty(): boolean {
+    return fs.readdirSync(this.folder).length === 0
+  }
+
   /**
-   * Gives a file that an earlier process has left its size, and returns whether it may hold any
-   * data. A sparse file is emptied, because reading its holes would take longer than fetching it.
+   * Whether an earlier process has left data of this file. A sparse file does not count, because
+   * reading its holes would take longer than fetching it.
    */
-  adopt({ id, size }: File): boolean {
+  mayHave({ id, size }: File): boolean {
     const { blocks = 0 } = fs.statSync(this.pathOf(id), { throwIfNoEntry: false }) ?? {}
-    const isKept = blocks > 0 && blocks * 512 >= size / 16
-    if (isKept) this.#sums.delete(id)
-    else this.remove(id)
+    return blocks > 0 && blocks * 512 >= size / 16
+  }
+
+  /** Gives the file its size. Unless it was learnt, it is emptied. */
+  adopt({ id, size }: File, isLearnt: boolean): void {
+    if (!isLearnt) this.remove(id)
     this.resize({ id, size: 0 }, size)
-    return isKept
   }
 
   removeAllBut(isKept: (id: number) => boolean): void {
@@ -136,22 +185,22 @@ export class Contents {
     for (const id of [...this.#open.keys()]) this.#close(id)
   }
 
-  /** What lies beyond the end of the file is filled with zeros. */
-  #readUnchecked(file: File, first: number, blocks: Buffer): void {
-    const offset = first * BLOCK_BYTES
-    const length = Math.max(0, Math.min(blocks.length, file.size - offset))
-    for (let at = 0; at < length;) {
-      const count = fs.readSync(this.#descriptor(file), blocks, at, length - at, offset + at)
-      if (count === 0) throw new DamagedCopy(`${this.pathOf(file.id)} is cut short`)
-      at += count
-    }
-    blocks.fill(0, length)
+  /** Returns how many bytes the disk has, up to the file's size. */
+  #readSome(file: File, offset: number, blocks: Buffer): number {
+    const length = Math.min(blocks.length, file.size - offset)
+    let at = 0
+    for (let count = -1; at < length && count !== 0; at += count)
+      count = fs.readSync(this.#descriptor(file), blocks, at, length - at, offset + at)
+    return at
   }
 
+  /** What lies beyond the end of the file is filled with zeros. */
   #readChecked(file: File, first: number, blocks: Buffer): void {
-    this.#readUnchecked(file, first, blocks)
     const sums = this.#sums.get(file.id)
     const length = Math.min(blocks.length, file.size - first * BLOCK_BYTES)
+    const count = this.#readSome(file, first * BLOCK_BYTES, blocks)
+    if (count < length) throw new DamagedCopy(`${this.pathOf(file.id)} is cut short`)
+    blocks.fill(0, count)
     for (let at = 0; at < length; at += BLOCK_BYTES) {
       const block = blocks.subarray(at, Math.min(length, at + BLOCK_BYTES))
       if (sumOf(block) !== (sums?.[first + blockAt(at)] ?? 0))
@@ -160,10 +209,15 @@ export class Contents {
   }
 
   #note({ id }: File, index: number, block: Uint8Array): void {
+    this.#setSum(id, index, sumOf(block))
+  }
+
+  #setSum(id: number, block: number, sum: number): void {
+    const growth = Number(sum !== 0) - Number(!this.isHole(id, block))
+    if (sum === 0 && growth === 0) return
     // An array that starts empty would reserve room for 17 sums, and most files need one.
-    const sums = this.#sums.get(id) ?? [0]
-    sums[index] = sumOf(block)
-    this.#sums.set(id, sums)
+    this.#sums.getOrInsertComputed(id, () => [0])[block] = sum
+    if (growth !== 0) this.#filled.set(id, (this.#filled.get(id) ?? 0) + growth)
   }
 
   /**

@@ -17,12 +17,19 @@ export interface Dirty {
   cutBy: number
 }
 
-export const nowUs = (): number => Date.now() * 1000
+let lastUs = 0
+
+/** The wall clock has milliseconds. Within one, each call gets the next microsecond. */
+export function nowUs(): number {
+  const us = Date.now() * 1000
+  lastUs = lastUs >= us && lastUs < us + 1000 ? lastUs + 1 : us
+  return lastUs
+}
 
 export class LocalCopy {
   readonly tree: Tree
   readonly contents: Contents
-  /** The number of the last batch of the log that this copy holds. */
+  /** The number of the last batch of the log that this copy holds. A primary's holds more. */
   sequence: number
   /** Whether the kernel still refers to the inode, so that it must outlast its last name. */
   isInUse: (id: number) => boolean = () => false

@@ -4,7 +4,7 @@
  */
 import { constants } from 'node:fs'
 import { unreachable } from '../../base/pure/assert.ts'
-import type { Change, Place } from './changes.ts'
+import type { Change, Owner, Place } from './changes.ts'
 
 const { S_IFDIR, S_IFMT, S_IFREG } = constants
 export const ROOT_ID = 1
@@ -19,6 +19,9 @@ const NAME = /^(?!\.\.?$)[^\0/\u0100-\uffff]+$/
 export interface Inode {
   readonly id: number
   mode: number
+  /** As in `Owner`. */
+  uid: number | null
+  gid: number | null
   size: number
   atimeUs: number
   mtimeUs: number
@@ -37,6 +40,9 @@ export interface Inode {
 
 export const isFile = ({ mode }: Pick<Inode, 'mode'>): boolean => (mode & S_IFMT) === S_IFREG
 
+/** A replica has dropped a deleted file, although the program may still write to it. */
+export const isReplicated = ({ isLocal, links }: Inode): boolean => !isLocal && links > 0
+
 export class Tree {
   readonly inodes = new Map<number, Inode>()
   nextId = ROOT_ID
@@ -44,19 +50,21 @@ export class Tree {
   get sizeBytes(): number {
     let bytes = 0
     for (const inode of this.inodes.values())
-      if (isFile(inode) && !inode.isLocal && inode.links > 0) bytes += inode.size
+      if (isFile(inode) && isReplicated(inode)) bytes += inode.size
     return Math.min(bytes, Number.MAX_SAFE_INTEGER)
   }
 
   /** Makes an inode that is in no folder yet. */
-  add(given: Pick<Inode, 'id' | 'mode' | 'target'>, atUs: number): Inode {
-    const { id, mode, target } = given
+  add(given: Pick<Inode, 'id' | 'mode' | 'target'> & Owner, atUs: number): Inode {
+    const { id, mode, target, uid = null, gid = null } = given
     if (!Number.isSafeInteger(id) || this.inodes.has(id))
       throw new Error(`a new inode must have an unused number, but has ${JSON.stringify(id)}`)
     const isFolder = (mode & S_IFMT) === S_IFDIR
     const inode: Inode = {
       id,
       mode,
+      uid,
+      gid,
       size: target?.length ?? 0,
       atimeUs: atUs,
       mtimeUs: atUs,
@@ -86,6 +94,14 @@ export class Tree {
   pathOf({ parent, name }: Place): string {
     const { place } = this.get(parent)
     return place === undefined ? name : `${this.pathOf(place)}/${name}`
+  }
+
+  /** Yields all names below the folder, with their paths. */
+  *walk(folder = this.get(ROOT_ID), prefix = ''): Generator<[path: string, inode: Inode]> {
+    for (const [name, inode] of folder.entries ?? []) {
+      yield [prefix + name, inode]
+      if (inode.entries !== undefined) yield* this.walk(inode, `${prefix}${name}/`)
+    }
   }
 
   /** Puts the inode into a folder, and changes no time. */
@@ -119,6 +135,8 @@ export class Tree {
       case 'set': {
         const inode = this.get(edit.id)
         if (edit.mode !== undefined) inode.mode = (inode.mode & S_IFMT) | (edit.mode & PERMISSIONS)
+        if (edit.uid !== undefined) inode.uid = edit.uid
+        if (edit.gid !== undefined) inode.gid = edit.gid
         inode.size = edit.size ?? inode.size
         inode.atimeUs = edit.atimeUs ?? inode.atimeUs
         inode.mtimeUs = edit.mtimeUs ?? (edit.size === undefined ? inode.mtimeUs : atUs)

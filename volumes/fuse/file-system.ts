@@ -3,11 +3,19 @@
  * before its call returns. The kernel has checked permissions and the types of the files.
  */
 import { constants } from 'node:fs'
-import { type Attributes, type Change, type Edit, NO_BYTES, type Place } from '../copy/changes.ts'
+import {
+  type Attributes,
+  type Change,
+  type Edit,
+  NO_BYTES,
+  type Owner,
+  type Place,
+} from '../copy/changes.ts'
 import { type LocalCopy, nowUs } from '../copy/local-copy.ts'
-import type { Inode } from '../copy/tree.ts'
+import { type Inode, isReplicated } from '../copy/tree.ts'
 
 const { S_IFBLK, S_IFCHR, S_IFDIR, S_IFMT, S_IFSOCK } = constants
+const SETGID = 0o2000
 export const NAME_BYTES_MAX = 255
 /** ext4 holds no larger file, and a replica may use it. */
 const FILE_BYTES_MAX = 2 ** 44 - 4096
@@ -46,14 +54,23 @@ export class FileSystem {
   }
 
   /** Folders are always replicated, so that a program finds them on the next machine. */
-  create({ parent, name }: Place, mode: number, target?: string): Inode {
+  create({ parent, name }: Place, given: number, target?: string, owner: Owner = {}): Inode {
     const { tree } = this.copy
-    const type = mode & S_IFMT
+    const type = given & S_IFMT
     if (type === S_IFBLK || type === S_IFCHR) throw new Errno('EPERM')
     if (this.find({ parent, name }) !== undefined) throw new Errno('EEXIST')
     const isLocal = type === S_IFSOCK || (type !== S_IFDIR && this.#matches({ parent, name }))
     const id = tree.nextId
-    this.#change({ type: 'create', parent, name, id, mode, ...(target && { target }) }, !isLocal)
+    // A folder with the setgid bit gives new entries its group, and new folders that bit.
+    const folder = tree.get(parent)
+    const mode = given | (type === S_IFDIR ? folder.mode & SETGID : 0)
+    const { uid = null, gid = null } = folder.mode & SETGID ? { ...owner, gid: folder.gid } : owner
+    const more = {
+      ...(target && { target }),
+      ...(uid !== null && { uid }),
+      ...(gid !== null && { gid }),
+    }
+    this.#change({ type: 'create', parent, name, id, mode, ...more }, !isLocal)
     return Object.assign(tree.get(id), { isLocal })
   }
 
@@ -123,9 +140,4 @@ export class FileSystem {
     for (const [name, inner] of inode.entries ?? [])
       this.#requireStillLocal(inner, `${path}/${name}`)
   }
-}
-
-/** A replica has dropped a deleted file, although the program may still write to it. */
-function isReplicated({ isLocal, links }: Inode): boolean {
-  return !isLocal && links > 0
 }

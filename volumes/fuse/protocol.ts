@@ -19,13 +19,16 @@ export const OPCODES = {
   READ: 15,
   WRITE: 16,
   STATFS: 17,
+  FSYNC: 20,
   INIT: 26,
   OPENDIR: 27,
   READDIR: 28,
   RELEASEDIR: 29,
+  FSYNCDIR: 30,
   INTERRUPT: 36,
   BATCH_FORGET: 42,
   RENAME2: 45,
+  LSEEK: 46,
 } as const
 
 export const INIT_FLAGS = { ASYNC_READ: 1, BIG_WRITES: 1 << 5, MAX_PAGES: 1 << 22 } as const
@@ -43,7 +46,7 @@ export const FATTR = {
 
 /** The size of each `struct fuse_NAME`, and the offset and width of the fields that are used. */
 export const STRUCTS = {
-  in_header: [40, { opcode: [4, 4], unique: [8, 8], nodeid: [16, 8] }],
+  in_header: [40, { opcode: [4, 4], unique: [8, 8], nodeid: [16, 8], uid: [24, 4], gid: [28, 4] }],
   out_header: [16, { len: [0, 4], error: [4, 4], unique: [8, 8] }],
   init_in: [64, { max_readahead: [8, 4] }],
   init_out: [
@@ -104,6 +107,8 @@ export const STRUCTS = {
   read_in: [40, { fh: [0, 8], offset: [8, 8], size: [16, 4] }],
   write_in: [40, { offset: [8, 8], size: [16, 4] }],
   write_out: [8, { size: [0, 4] }],
+  lseek_in: [24, { offset: [8, 8], whence: [16, 4] }],
+  lseek_out: [8, { offset: [0, 8] }],
   open_out: [16, { fh: [0, 8] }],
   release_in: [24, { fh: [0, 8] }],
   dirent: [24, { ino: [0, 8], off: [8, 8], namelen: [16, 4], type: [20, 4] }],
@@ -123,7 +128,7 @@ export const STRUCTS = {
 } as const
 
 type Struct = keyof typeof STRUCTS
-type Fields<Name extends Struct> = Record<keyof (typeof STRUCTS)[Name][1], number>
+export type Fields<Name extends Struct> = Record<keyof (typeof STRUCTS)[Name][1], number>
 type Layout = Readonly<Record<string, readonly [offset: number, width: number]>>
 
 export const sizeOf = (name: Struct): number => STRUCTS[name][0]

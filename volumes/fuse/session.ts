@@ -2,22 +2,27 @@
  * Answers the kernel's requests for one mount. Only this process changes the files, so the kernel
  * may cache all that it learns. It also keeps locks, pipes and sockets by itself.
  *
- * What is answered with ENOSYS, the kernel does not ask again. It then opens, closes and syncs
- * files without a request, and refuses extended attributes and `fallocate` with EOPNOTSUPP.
+ * What is answered with ENOSYS, the kernel does not ask again. It then opens and closes files
+ * without a request, and refuses extended attributes and `fallocate` with EOPNOTSUPP.
  */
 import fs from 'node:fs'
 import { constants as osConstants } from 'node:os'
+import type { Gate } from '../../functions/serving/gate.ts'
 import type { Place } from '../copy/changes.ts'
 import { nowUs } from '../copy/local-copy.ts'
-import { type Inode, PERMISSIONS } from '../copy/tree.ts'
+import { type Inode, isFile, PERMISSIONS } from '../copy/tree.ts'
 import { Errno, type FileSystem, NAME_BYTES_MAX } from './file-system.ts'
-import { FATTR, INIT_FLAGS, OPCODES, pack, sizeOf, unpack } from './protocol.ts'
+import { Holes } from './holes.ts'
+import { idsOf, ownerOf } from './owners.ts'
+import { FATTR, type Fields, INIT_FLAGS, OPCODES, pack, sizeOf, unpack } from './protocol.ts'
 
 const { S_IFDIR, S_IFLNK } = fs.constants
 const PAGE_BYTES = 4096
 const WRITE_BYTES_MAX = 1024 * 1024
 const CACHE_SECONDS = 86_400
 const RENAME_NOREPLACE = 1
+const SECTOR_BYTES = 512
+const SEEK_HOLE = 4
 const NO_ANSWER = null
 /** These errors of the local disk go to the program. Any other means that the copy is unusable. */
 const PASSED_ON = ['ENOSPC', 'EDQUOT', 'EFBIG']
@@ -29,21 +34,24 @@ export interface SessionParts {
   /** Returns a promise if no further request should be read until it resolves. */
   readonly room: () => Promise<void> | null
   readonly onFailure: (error: Error) => void
+  /** A sync returns when this gate is open. Without one, it returns at once. */
+  readonly synced: Gate | null
 }
 
 export class Session {
   readonly #parts: SessionParts
-  readonly #uid = process.getuid?.() ?? 0
-  readonly #gid = process.getgid?.() ?? 0
+  readonly #holes: Holes
   /** How many of the answers that named an inode the kernel has not forgotten yet. */
   readonly #lookups = new Map<number, number>()
   /** The entries of each open folder, as they were when its reading began. */
   readonly #listings = new Map<number, (readonly [string, Inode])[]>()
   #lastListing = 0
   #isEnding = false
+  #hasEnded = false
 
   constructor(parts: SessionParts) {
     this.#parts = parts
+    this.#holes = new Holes(parts.files.copy.contents)
   }
 
   /** That request gets no answer. It fails when the caller of `run` closes the device. */
@@ -67,26 +75,44 @@ export class Session {
       if (typeof length === 'number') this.#serve(buffer.subarray(0, length))
       else if (!['EINTR', 'EAGAIN', 'ENOENT'].includes(`${length.code}`)) break
     }
+    this.#hasEnded = true
     for (const id of [...this.#lookups.keys()]) this.#forget(id, Number.POSITIVE_INFINITY)
   }
 
   #serve(request: Buffer): void {
-    const { opcode, nodeid } = unpack('in_header', request)
+    const header = unpack('in_header', request)
+    const { synced } = this.#parts
+    // The id of a request may not fit into a number.
+    const unique = request.readBigUInt64LE(8)
+    if (
+      synced !== null &&
+      (header.opcode === OPCODES.FSYNC || header.opcode === OPCODES.FSYNCDIR)
+    ) {
+      if (synced.isOpen) return this.#reply(unique, 0)
+      return void synced.opened().then(
+        () => this.#reply(unique, 0),
+        () => this.#reply(unique, osConstants.errno.EIO),
+      )
+    }
     let parts: Uint8Array[] | null = []
     let errno = 0
     try {
-      parts = this.#answer(opcode, nodeid, request.subarray(sizeOf('in_header')))
+      parts = this.#answer(header, request.subarray(sizeOf('in_header')))
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException
       const isAnswer = error instanceof Errno || PASSED_ON.includes(code)
       if (!isAnswer) this.#parts.onFailure(error as Error)
       errno = osConstants.errno[(isAnswer ? code : 'EIO') as 'EIO']
     }
-    if (parts === NO_ANSWER) return
+    if (parts !== NO_ANSWER) this.#reply(unique, errno, parts)
+  }
+
+  #reply(unique: bigint, errno: number, parts: readonly Uint8Array[] = []): void {
+    // The device may be closed, and its number in other use.
+    if (this.#hasEnded) return
     const len = parts.reduce((sum, { length }) => sum + length, sizeOf('out_header'))
     const head = pack('out_header', { len, error: -errno, unique: 0 })
-    // The id of a request may not fit into a number, so its bytes are copied.
-    request.copy(head, 8, 8, 16)
+    head.writeBigUInt64LE(unique, 8)
     try {
       fs.writevSync(this.#parts.device, [head, ...parts])
     } catch (error) {
@@ -96,11 +122,14 @@ export class Session {
     }
   }
 
-  #answer(opcode: number, id: number, body: Buffer): Uint8Array[] | null {
+  #answer(header: Fields<'in_header'>, body: Buffer): Uint8Array[] | null {
+    const { opcode, nodeid: id } = header
     const { files } = this.#parts
     const { tree, contents } = files.copy
     const names = (at: number): string[] => body.toString('latin1', at).split('\0')
     const place = (at: number): Place => ({ parent: id, name: names(at)[0] as string })
+    const create = (at: number, mode: number, target?: string): Buffer[] =>
+      this.#entry(files.create(place(at), mode, target, ownerOf(header)))
     switch (opcode) {
       case OPCODES.INIT:
         return [initAnswer(body)]
@@ -126,13 +155,11 @@ export class Session {
       case OPCODES.READLINK:
         return [Buffer.from(tree.get(id).target ?? '', 'latin1')]
       case OPCODES.SYMLINK:
-        return this.#entry(files.create(place(0), S_IFLNK | 0o777, names(0)[1]))
+        return create(0, S_IFLNK | 0o777, names(0)[1])
       case OPCODES.MKNOD:
-        return this.#entry(files.create(place(sizeOf('mknod_in')), unpack('mknod_in', body).mode))
-      case OPCODES.MKDIR: {
-        const mode = S_IFDIR | (unpack('mkdir_in', body).mode & PERMISSIONS)
-        return this.#entry(files.create(place(sizeOf('mkdir_in')), mode))
-      }
+        return create(sizeOf('mknod_in'), unpack('mknod_in', body).mode)
+      case OPCODES.MKDIR:
+        return create(sizeOf('mkdir_in'), S_IFDIR | (unpack('mkdir_in', body).mode & PERMISSIONS))
       case OPCODES.LINK:
         return this.#entry(files.link(place(sizeOf('link_in')), unpack('link_in', body).oldnodeid))
       case OPCODES.UNLINK:
@@ -154,12 +181,21 @@ export class Session {
       }
       case OPCODES.READ: {
         const { offset, size } = unpack('read_in', body)
+        this.#holes.noteCached(tree.get(id), offset, size)
         return [contents.read(tree.get(id), offset, size)]
       }
       case OPCODES.WRITE: {
         const { offset, size } = unpack('write_in', body)
         const bytes = body.subarray(sizeOf('write_in'), sizeOf('write_in') + size)
-        return [pack('write_out', { size: files.write(tree.get(id), offset, bytes) })]
+        const count = files.write(tree.get(id), offset, bytes)
+        this.#holes.noteCached(tree.get(id), offset, count)
+        return [pack('write_out', { size: count })]
+      }
+      case OPCODES.LSEEK: {
+        const { offset, whence } = unpack('lseek_in', body)
+        const found = this.#holes.seek(tree.get(id), offset, whence === SEEK_HOLE)
+        if (found === null) throw new Errno('ENXIO')
+        return [pack('lseek_out', { offset: found })]
       }
       case OPCODES.STATFS: {
         const { blocks, bfree, bavail, files: count, ffree, bsize } = fs.statfsSync(contents.folder)
@@ -189,6 +225,7 @@ export class Session {
     const left = (this.#lookups.get(id) ?? 0) - count
     if (left > 0) return void this.#lookups.set(id, left)
     this.#lookups.delete(id)
+    this.#holes.forget(id)
     const { copy } = this.#parts.files
     const inode = copy.tree.inodes.get(id)
     if (inode !== undefined) copy.dropIfUnused(inode)
@@ -198,14 +235,17 @@ export class Session {
     return [pack('attr_out', { attr_valid: CACHE_SECONDS }, this.#attr(inode))]
   }
 
-  #attr({ id, size, mode, links, atimeUs, mtimeUs, ctimeUs }: Inode): Buffer {
+  #attr(inode: Inode): Buffer {
+    const { id, size, mode, links, atimeUs, mtimeUs, ctimeUs } = inode
+    // `tar` does not read a file without blocks, but the kernel may hold unwritten pages of it.
+    const filled = isFile(inode) ? this.#parts.files.copy.contents.filledBytes(inode) : size
     const [atime, atimensec] = splitTime(atimeUs)
     const [mtime, mtimensec] = splitTime(mtimeUs)
     const [ctime, ctimensec] = splitTime(ctimeUs)
     return pack('attr', {
       ino: id,
       size,
-      blocks: Math.ceil(size / 512),
+      blocks: Math.ceil((filled || Math.min(size, 1)) / SECTOR_BYTES),
       blksize: PAGE_BYTES,
       mode,
       nlink: links,
@@ -215,21 +255,21 @@ export class Session {
       mtimensec,
       ctime,
       ctimensec,
-      uid: this.#uid,
-      gid: this.#gid,
+      ...idsOf(inode),
     })
   }
 
   #setAttributes(inode: Inode, body: Buffer): void {
     const given = unpack('setattr_in', body)
     const has = (bit: number): boolean => (given.valid & bit) !== 0
-    // Machines number their users differently, so every file belongs to the user of `run`.
-    if ((has(FATTR.UID) && given.uid !== this.#uid) || (has(FATTR.GID) && given.gid !== this.#gid))
-      throw new Errno('EPERM')
+    const { uid, gid } = ownerOf(given)
+    const sizeBefore = inode.size
     const timeUs = (isNow: boolean, seconds: number, nanoseconds: number): number =>
       isNow ? nowUs() : seconds * 1e6 + Math.floor(nanoseconds / 1000)
     this.#parts.files.set(inode, {
       ...(has(FATTR.MODE) && { mode: given.mode }),
+      ...(has(FATTR.UID) && uid !== undefined && { uid }),
+      ...(has(FATTR.GID) && gid !== undefined && { gid }),
       ...(has(FATTR.SIZE) && { size: given.size }),
       ...(has(FATTR.ATIME) && {
         atimeUs: timeUs(has(FATTR.ATIME_NOW), given.atime, given.atimensec),
@@ -238,6 +278,7 @@ export class Session {
         mtimeUs: timeUs(has(FATTR.MTIME_NOW), given.mtime, given.mtimensec),
       }),
     })
+    if (has(FATTR.SIZE) && given.size < sizeBefore) this.#holes.noteCached(inode, given.size, 1)
   }
 
   #list(folder: Inode, body: Buffer): Buffer {

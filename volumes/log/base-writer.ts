@@ -5,22 +5,14 @@
  * read later, and may hold newer writes. That is harmless, because a reader repeats those writes
  * from the log. So the base is published only when the log has all that the pieces may hold.
  */
-import { withoutEndingZeros } from '../copy/contents.ts'
+import { BLOCK_BYTES, withoutEndingZeros } from '../copy/contents.ts'
 import { type LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
-import { type Inode, isFile } from '../copy/tree.ts'
 import { type BaseRecord, FORMAT } from '../store.ts'
 import type { Term } from '../term.ts'
 import { Turns } from '../turns.ts'
 import { compress } from './batches.ts'
 import type { LogWriter } from './log-writer.ts'
-import {
-  attributesOf,
-  decodeManifest,
-  encodeManifest,
-  hashOf,
-  type Piece,
-  type Row,
-} from './manifest.ts'
+import { capture, encodeManifest, hashOf, type Manifest, type Piece, type Row } from './manifest.ts'
 
 const PACK_BYTES = 4 * 1024 * 1024
 /** A pack with less than this share in use is replaced. */
@@ -32,23 +24,22 @@ export interface BaseParts {
   readonly log: Pick<LogWriter, 'cut' | 'stored'>
 }
 
-/** Returns the new base, and the files that it needs. `last` is the cluster's present base. */
+/**
+ * Returns the new base, and the files that it needs. `earlier` is the manifest of the cluster's
+ * present base, whose packs are used again unless they are `lost`. Without it, all is stored anew.
+ */
 export async function writeBase(
   { term, copy, log }: BaseParts,
-  last: Pick<BaseRecord, 'volumeId'> & { readonly file?: string },
+  { volumeId, settings }: Pick<BaseRecord, 'volumeId' | 'settings'>,
+  earlier: Manifest | null = null,
+  lost: ReadonlySet<string> = new Set(),
 ): Promise<{ base: BaseRecord; files: string[] }> {
   const { store } = term
-  const { file: lastFile } = last
-  const earlier =
-    lastFile === undefined
-      ? null
-      : await decodeManifest(await term.persist((signal) => store.read(lastFile, signal)))
-
   // No change can come between these lines.
   const sequence = log.cut()
   const dirty = copy.takeDirty()
   const { nextId, sizeBytes } = copy.tree
-  const { rows, files } = capture(copy)
+  const { rows, files } = capture(copy.tree)
 
   const turns = new Turns(term.ended)
   const usedBytes = (earlier?.packs ?? []).map(() => 0)
@@ -63,7 +54,9 @@ export async function writeBase(
   }
   const packs = new Packs(term)
   const positions = (earlier?.packs ?? []).map(([file, bytes], at) =>
-    (usedBytes[at] ?? 0) >= USED_SHARE_MIN * bytes ? packs.keep(file, bytes) : null,
+    (usedBytes[at] ?? 0) >= USED_SHARE_MIN * bytes && !lost.has(file)
+      ? packs.keep(file, bytes)
+      : null,
   )
   for (const [id, attributes] of files) {
     const pieces: Piece[] = []
@@ -73,7 +66,8 @@ export async function writeBase(
       if (position === null) moved.push(index)
       else pieces.push([index, hash, position, at, length])
     }
-    for (const index of [...(dirty.get(id)?.pieces.keys() ?? []), ...moved]) {
+    const changed = earlier === null ? piecesWithData(copy, id) : dirty.get(id)?.pieces.keys()
+    for (const index of [...(changed ?? []), ...moved]) {
       // A file that has been deleted since needs no content, because the log deletes it too.
       const inode = copy.tree.inodes.get(id)
       if (inode === undefined) break
@@ -92,12 +86,13 @@ export async function writeBase(
   const file = await term.upload('manifests', manifest)
   const base = {
     format: FORMAT,
-    volumeId: last.volumeId,
+    volumeId,
     generation: store.generation,
     sequence,
     file,
     bytes: manifest.length,
     sizeBytes,
+    ...(settings && { settings }),
   }
   await log.stored()
   await term.commit([
@@ -110,23 +105,10 @@ export async function writeBase(
   return { base, files: needed }
 }
 
-/** Returns the attributes of the replicated files, and the finished rows of all other inodes. */
-function capture({ tree }: LocalCopy): { rows: string[]; files: Map<number, Row[0]> } {
-  const rows: string[] = []
-  const files = new Map<number, Row[0]>()
-  const isReplicated = ({ isLocal, links }: Inode): boolean => !isLocal && links > 0
-  for (const inode of tree.inodes.values()) {
-    if (!isReplicated(inode)) continue
-    if (isFile(inode)) {
-      files.set(inode.id, attributesOf(inode))
-      continue
-    }
-    const entries = [...(inode.entries ?? [])]
-      .filter(([, one]) => isReplicated(one))
-      .map(([name, { id }]) => [name, id] as const)
-    rows.push(JSON.stringify([attributesOf(inode), inode.target ?? entries] satisfies Row))
-  }
-  return { rows, files }
+function piecesWithData({ contents }: LocalCopy, id: number): Set<number> {
+  return new Set(
+    contents.sumsOf(id).map(([block]) => Math.floor((block * BLOCK_BYTES) / PIECE_BYTES)),
+  )
 }
 
 /** Gathers pieces into files. Call `keep` before the first `add`. */

@@ -1,20 +1,25 @@
 /** Keeps a local copy current with the cluster's log. */
 import { decodeBase } from '../../protocol/volume-records.ts'
 import type { LocalCopy } from '../copy/local-copy.ts'
-import { decodeEntry, Outdated, type VolumeStore } from '../store.ts'
+import { type BaseRecord, decodeEntry, Outdated, type VolumeStore } from '../store.ts'
 import { Replay } from './replay.ts'
+import type { FileSource } from './restore.ts'
 
 /** After any error, the copy must be restored again. */
 export class LogReader {
   /** The copy holds the changes up to this revision. */
   revision = 0
+  /** The newest base that it has seen. */
+  base: BaseRecord | null = null
   readonly #store: VolumeStore
+  readonly #files: FileSource
   readonly #copy: LocalCopy
   readonly #replay: Replay
   readonly #signal: AbortSignal
 
-  constructor(store: VolumeStore, copy: LocalCopy, signal: AbortSignal) {
+  constructor(store: VolumeStore, copy: LocalCopy, signal: AbortSignal, files: FileSource = store) {
     this.#store = store
+    this.#files = files
     this.#copy = copy
     this.#replay = new Replay(copy, signal)
     this.#signal = signal
@@ -31,14 +36,14 @@ export class LogReader {
       const next = this.#copy.sequence + 1
       const { entries, more, revision } = await ask(() => store.logPage(next, signal))
       for (const entry of entries)
-        await this.#replay.apply(entry, (file) => ask(() => store.read(file, signal)))
+        await this.#replay.apply(entry, (file) => ask(() => this.#files.read(file, signal)))
       if (more) continue
       // A log that was cut beyond this copy, or replaced by an undo, looks like one without news.
       const base = await ask(() => store.base(signal))
       const isSameLog = (base?.generation ?? 0) === store.generation
       if (base === null || !isSameLog || base.sequence > this.#copy.sequence)
         throw new Outdated('the log no longer has the changes that this copy lacks')
-      this.#copy.noteBase(base.sequence)
+      this.#noteBase(base)
       this.revision = revision
       return revision
     }
@@ -54,7 +59,7 @@ export class LogReader {
       if (key === keys.primary && event.type !== 'put') return
       const base = key === keys.base && event.type === 'put' ? decodeBase(event.value) : null
       if (base !== null && (base.generation ?? 0) !== store.generation) return
-      if (base !== null) this.#copy.noteBase(base.sequence)
+      if (base !== null) this.#noteBase(base)
       if (key.startsWith(keys.log) && event.type === 'put')
         await this.#replay.apply(decodeEntry(event), (file) => store.read(file, signal))
       this.revision = event.revision
@@ -63,5 +68,10 @@ export class LogReader {
 
   close(): void {
     this.#replay.close()
+  }
+
+  #noteBase(base: BaseRecord): void {
+    this.base = base
+    this.#copy.noteBase(base.sequence)
   }
 }

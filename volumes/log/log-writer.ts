@@ -16,9 +16,17 @@ const UNSTORED_BYTES_MAX = 8 * 1024 * 1024
 /** A larger batch goes into a file, because every node holds all keys in memory. */
 const INLINE_BYTES_MAX = 32 * 1024
 
+/** The one who keeps track of the stored log (upkeep.ts). */
+export interface LogKeeper {
+  /** Returns the key that must exist if this batch is to be readable, or null if the base does. */
+  predecessorOf(sequence: number): string | null
+  noteLoss(part: string): void
+  note(entry: LogEntry): void
+}
+
 export class LogWriter {
   readonly #term: Term
-  readonly #onStored: (entry: LogEntry) => void
+  readonly #keeper: () => LogKeeper
   readonly #encoder = new BatchEncoder()
   #sequence: number
   /** The encoded changes that are in no batch yet. */
@@ -33,10 +41,10 @@ export class LogWriter {
   #timer: NodeJS.Timeout | undefined
 
   /** `sequence` is the number of the log's last batch. */
-  constructor(term: Term, sequence: number, onStored: (entry: LogEntry) => void) {
+  constructor(term: Term, sequence: number, keeper: () => LogKeeper) {
     this.#term = term
     this.#sequence = sequence
-    this.#onStored = onStored
+    this.#keeper = keeper
     onAbort(term.ended, () => {
       clearTimeout(this.#timer)
       this.#encoder.reset()
@@ -115,13 +123,20 @@ export class LogWriter {
 
   async #commit(entry: LogEntry, rawBytes: number): Promise<void> {
     const term = this.#term
-    await term.commit([['put', term.store.logKey(entry.sequence), encodeEntry(entry)]])
+    const keeper = this.#keeper()
+    const steps = [['put', term.store.logKey(entry.sequence), encodeEntry(entry)]] as const
+    if (!(await term.commitAfter(keeper.predecessorOf(entry.sequence), steps))) {
+      // A new base may just have replaced the predecessor.
+      const predecessor = keeper.predecessorOf(entry.sequence)
+      if (predecessor !== null) keeper.noteLoss(predecessor)
+      await term.commit(steps)
+    }
     if ('file' in entry) term.unnamed.delete(entry.file)
     this.#storedBytes += rawBytes
     const waiters = this.#waiters
     this.#waiters = waiters.filter(({ bytes }) => bytes > this.#storedBytes)
     for (const { bytes, settle } of waiters) if (bytes <= this.#storedBytes) settle()
     this.#sealIfAwaited()
-    this.#onStored(entry)
+    keeper.note(entry)
   }
 }

@@ -3,7 +3,8 @@
  * compressed, and has one JSON value on each line: a header, and then a row for each inode.
  */
 import { createHash } from 'node:crypto'
-import type { Inode } from '../copy/tree.ts'
+import { type Inode, isFile, isReplicated, Tree } from '../copy/tree.ts'
+import type { Turns } from '../turns.ts'
 import { compress, decompress } from './batches.ts'
 
 /** `pack` is a position in the header's list. A piece lacks the zeros at its end. */
@@ -22,6 +23,8 @@ export type Attributes = readonly [
   atimeUs: number,
   mtimeUs: number,
   ctimeUs: number,
+  uid?: number | null,
+  gid?: number | null,
 ]
 
 /** `content` is a link's target, a folder's entries, or a file's pieces. */
@@ -30,8 +33,57 @@ export type Row = readonly [
   content: string | readonly (readonly [name: string, id: number])[] | readonly Piece[],
 ]
 
-export function attributesOf({ id, mode, size, atimeUs, mtimeUs, ctimeUs }: Inode): Attributes {
-  return [id, mode, size, atimeUs, mtimeUs, ctimeUs]
+export type Manifest = Header & { readonly rows: () => Generator<Row> }
+
+export function attributesOf({
+  id,
+  mode,
+  size,
+  atimeUs,
+  mtimeUs,
+  ctimeUs,
+  uid,
+  gid,
+}: Inode): Attributes {
+  const common = [id, mode, size, atimeUs, mtimeUs, ctimeUs] as const
+  return uid === null && gid === null ? common : [...common, uid, gid]
+}
+
+/** Returns the attributes of the replicated files, and the finished rows of all other inodes. */
+export function capture(tree: Tree): { rows: string[]; files: Map<number, Attributes> } {
+  const rows: string[] = []
+  const files = new Map<number, Attributes>()
+  for (const inode of tree.inodes.values()) {
+    if (!isReplicated(inode)) continue
+    if (isFile(inode)) {
+      files.set(inode.id, attributesOf(inode))
+      continue
+    }
+    const entries = [...(inode.entries ?? [])]
+      .filter(([, one]) => isReplicated(one))
+      .map(([name, { id }]) => [name, id] as const)
+    rows.push(JSON.stringify([attributesOf(inode), inode.target ?? entries] satisfies Row))
+  }
+  return { rows, files }
+}
+
+export async function treeOf({ nextId, rows }: Manifest, turns: Turns): Promise<Tree> {
+  const tree = new Tree()
+  const folders = new Map<number, readonly (readonly [string, number])[]>()
+  for (const [
+    [id, mode, size, atimeUs, mtimeUs, ctimeUs, uid = null, gid = null],
+    content,
+  ] of rows()) {
+    const target = typeof content === 'string' ? content : undefined
+    const inode = tree.add({ id, mode, target, uid, gid }, ctimeUs)
+    Object.assign(inode, { size, atimeUs, mtimeUs })
+    if (inode.entries !== undefined) folders.set(id, content as [string, number][])
+    if (turns.isDue) await turns.next()
+  }
+  for (const [parent, entries] of folders)
+    for (const [name, id] of entries) tree.attach({ parent, name }, tree.get(id))
+  tree.nextId = nextId
+  return tree
 }
 
 export function hashOf(piece: Uint8Array): string {
@@ -43,9 +95,7 @@ export function encodeManifest(header: Header, rows: readonly string[]): Promise
   return compress(Buffer.from(`${[JSON.stringify(header), ...rows].join('\n')}\n`))
 }
 
-export async function decodeManifest(
-  file: Uint8Array,
-): Promise<Header & { readonly rows: () => Generator<Row> }> {
+export async function decodeManifest(file: Uint8Array): Promise<Manifest> {
   const text = await decompress(file)
   if (text.at(-1) !== 0x0a) throw new Error('a manifest must end with a newline, but is cut short')
   const start = text.indexOf('\n') + 1

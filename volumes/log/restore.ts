@@ -1,45 +1,62 @@
 /**
  * Makes the local files equal to a base. It fetches only the pieces that differ, so the same code
  * fills a new machine, repairs damage, and undoes what a former primary wrote beyond the log.
+ * It finds all differences before it changes a file.
  */
 import { inParallel } from '../../base/in-parallel.ts'
 import { type Contents, withoutEndingZeros } from '../copy/contents.ts'
 import { LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
-import { type Inode, isFile, Tree } from '../copy/tree.ts'
+import { type Inode, isFile } from '../copy/tree.ts'
 import type { BaseRecord, VolumeStore } from '../store.ts'
 import { Turns } from '../turns.ts'
 import { decompress } from './batches.ts'
-import { decodeManifest, hashOf, type Piece } from './manifest.ts'
+import { decodeManifest, hashOf, type Piece, treeOf } from './manifest.ts'
 
-const PARALLEL_PACKS = 2
+export const PARALLEL_PACKS = 2
 
 export type FileSource = Pick<VolumeStore, 'bucket' | 'read'>
 
-export async function restore(
-  { store, contents, signal }: { store: FileSource; contents: Contents; signal: AbortSignal },
-  base: BaseRecord,
-): Promise<LocalCopy> {
-  const { nextId, packs, rows } = await decodeManifest(await store.read(base.file, signal))
-  const turns = new Turns(signal)
-  const tree = new Tree()
-  const folders = new Map<number, readonly (readonly [string, number])[]>()
-  for (const [[id, mode, size, atimeUs, mtimeUs, ctimeUs], content] of rows()) {
-    const target = typeof content === 'string' ? content : undefined
-    const inode = Object.assign(tree.add({ id, mode, target }, ctimeUs), { size, atimeUs, mtimeUs })
-    if (inode.entries !== undefined) folders.set(id, content as [string, number][])
-    if (turns.isDue) await turns.next()
-  }
-  for (const [parent, entries] of folders)
-    for (const [name, id] of entries) tree.attach({ parent, name }, tree.get(id))
-  tree.nextId = nextId
-  contents.removeAllBut((id) => (tree.inodes.get(id)?.size ?? 0) > 0 && isFile(tree.get(id)))
+export interface RestoreParts {
+  readonly store: FileSource
+  readonly contents: Contents
+  readonly signal: AbortSignal
+  /** Takes the packs that will be read. If it rejects, no local file is changed. */
+  readonly beforeChanges?: (packs: readonly string[]) => Promise<void>
+}
 
+/** A part of a local file that must become zeros. */
+type Stale = readonly [inode: Inode, offset: number, length: number]
+
+export async function restore(parts: RestoreParts, base: BaseRecord): Promise<LocalCopy> {
+  const { store, contents, signal } = parts
+  const manifest = await decodeManifest(await store.read(base.file, signal))
+  const { packs } = manifest
+  const turns = new Turns(signal)
+  const tree = await treeOf(manifest, turns)
   const missing = packs.map(() => [] as { inode: Inode; piece: Piece }[])
-  for (const [[id, , size], content] of rows()) {
+  const isLearnt = new Map<number, boolean>()
+  const stale: Stale[] = []
+  for (const [[id, , size], content] of manifest.rows()) {
     const inode = tree.get(id)
     if (!isFile(inode) || size === 0) continue
-    for (const piece of await differing(contents, inode, content as Piece[], turns))
+    isLearnt.set(id, contents.mayHave(inode))
+    const pieces = content as Piece[]
+    for (const piece of isLearnt.get(id)
+      ? await differing(contents, inode, pieces, stale, turns)
+      : pieces)
       missing[piece[2]]?.push({ inode, piece })
+    if (turns.isDue) await turns.next()
+  }
+  await parts.beforeChanges?.(packs.flatMap(([file], at) => (missing[at]?.length ? file : [])))
+
+  contents.removeAllBut((id) => isLearnt.has(id))
+  for (const [id, isKept] of isLearnt) {
+    contents.adopt(tree.get(id), isKept)
+    if (turns.isDue) await turns.next()
+  }
+  const zeros = Buffer.alloc(PIECE_BYTES)
+  for (const [inode, offset, length] of stale) {
+    contents.writeAll(inode, offset, zeros.subarray(0, length))
     if (turns.isDue) await turns.next()
   }
   await inParallel(packs.entries(), PARALLEL_PACKS, async ([position, [file, size]]) => {
@@ -57,20 +74,20 @@ export async function restore(
   return new LocalCopy(tree, contents, base.sequence)
 }
 
-/** Returns the pieces that the local file lacks, and fills the parts that differ with zeros. */
+/** Returns the pieces that the local file lacks, and adds the parts that differ to `stale`. */
 async function differing(
   contents: Contents,
   inode: Inode,
   pieces: readonly Piece[],
+  stale: Stale[],
   turns: Turns,
 ): Promise<Iterable<Piece>> {
-  if (!contents.adopt(inode)) return pieces
   const wanted = new Map(pieces.map((piece) => [piece[0], piece]))
   const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, inode.size))
   for (let index = 0; index * PIECE_BYTES < inode.size; index++) {
     const found = withoutEndingZeros(contents.learn(inode, index * PIECE_BYTES, buffer))
     if (found.length > 0 && hashOf(found) === wanted.get(index)?.[1]) wanted.delete(index)
-    else contents.writeAll(inode, index * PIECE_BYTES, found.fill(0))
+    else if (found.length > 0) stale.push([inode, index * PIECE_BYTES, found.length])
     if (turns.isDue) await turns.next()
   }
   return wanted.values()

@@ -1,10 +1,15 @@
 /**
- * Keeps the log short. The primary moves small batches from the keys into files, stores a new base
- * when the log outweighs it, and then removes the files that nothing needs.
+ * Keeps the log short and readable. The primary moves small batches from the keys into files,
+ * stores a new base when the log outweighs it or the cluster has lost a part, and then removes the
+ * files that nothing needs.
  */
+import { onAbort } from '../../client/signals.ts'
 import { type BaseRecord, encodeEntry, type LogEntry } from '../store.ts'
 import { type BaseParts, writeBase } from './base-writer.ts'
 import { batchesIn } from './batches.ts'
+import type { LogKeeper } from './log-writer.ts'
+import { decodeManifest, type Manifest } from './manifest.ts'
+import { readableParts } from './readable.ts'
 
 export interface LogLimits {
   /** The batches in keys are moved into files when they exceed one of these. */
@@ -12,12 +17,15 @@ export interface LogLimits {
   readonly inlineBytes: number
   /** The log may always have this size. */
   readonly logBytes: number
+  /** How often the primary looks for lost parts. */
+  readonly inspectionMs: number
 }
 
 export const LOG_LIMITS: LogLimits = {
   inlineCount: 500,
   inlineBytes: 256 * 1024,
   logBytes: 2 * 1024 * 1024,
+  inspectionMs: 30_000,
 }
 /** A log that compresses well still takes time to apply, so its changes count with this weight. */
 const RAW_WEIGHT = 1 / 16
@@ -33,10 +41,20 @@ const CHECK_MS = 5000
  */
 const REWRITTEN_SHARE_MAX = 1 / 3
 
-export class Upkeep {
-  readonly #parts: BaseParts
+export interface UpkeepParts extends BaseParts {
+  readonly say: (line: string) => void
+}
+
+export class Upkeep implements LogKeeper {
+  base: BaseRecord
+  readonly #parts: UpkeepParts
   readonly #limits: LogLimits
-  #base: BaseRecord
+  /** The packs of the base, once its manifest has been read. */
+  #packs: readonly string[] | undefined
+  /** The keys and files that the cluster has lost, and the end of their repair. */
+  readonly #lost = new Set<string>()
+  #repair: PromiseWithResolvers<void> | null = null
+  #isInspectionDue = true
   #entries: LogEntry[] = []
   #weight = 0
   #checkedWeight = 0
@@ -44,11 +62,46 @@ export class Upkeep {
   #timer: NodeJS.Timeout | undefined
   #wake: () => void = () => {}
 
-  constructor(parts: BaseParts, base: BaseRecord, limits: LogLimits) {
+  constructor(parts: UpkeepParts, base: BaseRecord, limits: LogLimits) {
     this.#parts = parts
-    this.#base = base
+    this.base = base
     this.#limits = limits
-    parts.term.ended.addEventListener('abort', () => this.#wake())
+    const timer = setInterval(() => {
+      this.#isInspectionDue = true
+      this.#wake()
+    }, limits.inspectionMs).unref()
+    onAbort(parts.term.ended, () => {
+      clearInterval(timer)
+      this.#repair?.resolve()
+      this.#wake()
+    })
+  }
+
+  /**
+   * While a successor could not read the volume, this is a promise of the repair or the term's end.
+   */
+  get repair(): Promise<void> | null {
+    return this.#repair?.promise ?? null
+  }
+
+  /** The number of the last stored batch. */
+  get sequence(): number {
+    return (this.#entries.at(-1) ?? this.base).sequence
+  }
+
+  predecessorOf(sequence: number): string | null {
+    return sequence - 1 > this.base.sequence ? this.#parts.term.store.logKey(sequence - 1) : null
+  }
+
+  noteLoss(part: string): void {
+    if (this.#parts.term.ended.aborted) return
+    if (this.#repair === null)
+      this.#parts.say(
+        `the cluster has lost ${part} of this volume, so answers wait until it is repaired from this machine's copy`,
+      )
+    this.#lost.add(part)
+    this.#repair ??= Promise.withResolvers()
+    this.#wake()
   }
 
   /** Call it for each entry of the log, in their order. */
@@ -70,8 +123,16 @@ export class Upkeep {
   /** Runs until the term ends. It rejects if the local copy cannot be read. */
   async run(): Promise<void> {
     const { inlineCount, inlineBytes } = this.#limits
-    while (!this.#parts.term.ended.aborted) {
-      if (this.#isBaseDue()) await this.#renewBase()
+    const { term } = this.#parts
+    // A replica may have applied a batch before its key was lost. A key has one batch, or a file.
+    for (const [at, entry] of this.#entries.entries()) {
+      const { sequence } = this.#entries[at - 1] ?? this.base
+      if ('batches' in entry && entry.sequence > sequence + 1)
+        this.noteLoss(term.store.logKey(sequence + 1))
+    }
+    while (!term.ended.aborted) {
+      if (this.#repair !== null || this.#isBaseDue()) await this.#renewBase()
+      else if (this.#isInspectionDue) await term.persist((signal) => this.#inspect(signal))
       else if (this.#inline.count > inlineCount || this.#inline.bytes > inlineBytes)
         await this.#merge()
       else await this.#nextEntry()
@@ -90,21 +151,46 @@ export class Upkeep {
     this.#checkedWeight = this.#weight
     const { dirtyBytes, tree } = this.#parts.copy
     const { sizeBytes } = tree
-    const growth = sizeBytes - (this.#base.sizeBytes ?? 0)
+    const growth = sizeBytes - (this.base.sizeBytes ?? 0)
     const needless = this.#weight + Math.max(0, -growth)
     const allowed = Math.min(dirtyBytes, Math.max(0, growth) + REWRITTEN_SHARE_MAX * sizeBytes)
-    return needless > logBytes + this.#base.bytes + allowed
+    return needless > logBytes + this.base.bytes + allowed
+  }
+
+  async #inspect(signal: AbortSignal): Promise<void> {
+    const { store } = this.#parts.term
+    const log = this.#entries.flatMap((entry) => [store.logKey(entry.sequence), ...fileOf(entry)])
+    const readable = await readableParts(store, signal)
+    if (readable.has(this.base.file))
+      this.#packs ??= (await this.#manifest(signal)).packs.map(([file]) => file)
+    for (const part of [store.keys.base, this.base.file, ...(this.#packs ?? []), ...log])
+      if (!readable.has(part)) this.noteLoss(part)
+    this.#isInspectionDue = false
+  }
+
+  async #manifest(signal: AbortSignal): Promise<Manifest> {
+    return decodeManifest(await this.#parts.term.store.read(this.base.file, signal))
   }
 
   async #renewBase(): Promise<void> {
-    const { base, files } = await writeBase(this.#parts, this.#base)
-    this.#base = base
+    const earlier = await this.#parts.term.persist(async (signal) => {
+      await this.#inspect(signal)
+      return this.#lost.has(this.base.file) ? null : this.#manifest(signal)
+    })
+    const lost = new Set(this.#lost)
+    const { base, files } = await writeBase(this.#parts, this.base, earlier, lost)
+    this.base = base
+    this.#packs = files
+    // A loss that was noticed meanwhile needs a further base.
+    for (const part of lost) this.#lost.delete(part)
+    if (this.#repair !== null && this.#lost.size === 0) {
+      this.#parts.say('the cluster has the whole volume again')
+      this.#repair.resolve()
+      this.#repair = null
+    }
     this.#replace(this.#entries.filter(({ sequence }) => sequence > base.sequence))
     this.#checkedWeight = 0
-    await this.#parts.term.removeFilesBut(() => [
-      ...files,
-      ...this.#entries.flatMap((entry) => ('file' in entry ? entry.file : [])),
-    ])
+    await this.#parts.term.removeFilesBut(() => [...files, ...this.#entries.flatMap(fileOf)])
   }
 
   /** Replaces the first run of consecutive entries with batches by one that names a file. */
@@ -137,6 +223,8 @@ export class Upkeep {
     for (const entry of entries) this.note(entry)
   }
 }
+
+const fileOf = (entry: LogEntry): string[] => ('file' in entry ? [entry.file] : [])
 
 function rawBytesOf(batches: Buffer): number {
   return [...batchesIn(batches)].reduce((sum, { rawBytes }) => sum + rawBytes, 0)

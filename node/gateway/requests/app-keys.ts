@@ -1,6 +1,7 @@
 /**
  * If the setting `access` is `strict` (protocol/access-setting.ts), only administrators write the
  * keys in which apps are stored. Those of a volume may also be written with a narrow grant.
+ * In every mode, the keys that hold a volume's data change only through its primary.
  */
 
 import { advice, onMachine } from '../../../base/pure/advice.ts'
@@ -11,6 +12,7 @@ import {
   type EtcdRequest,
   rangeOfSpan,
 } from '../../../protocol/etcd/requests.ts'
+import { keyAfter } from '../../../protocol/kv/keys.ts'
 import {
   decodeOperation,
   type ErrorBody,
@@ -22,7 +24,14 @@ import {
   type Operation,
   rangeOf,
 } from '../../../protocol/protocol.ts'
-import { guardedVolumeText, VOLUMES_PREFIX, volumeRangeOf } from '../../../protocol/volumes.ts'
+import {
+  guardedVolumeText,
+  ownKeysText,
+  VOLUMES_PREFIX,
+  volumeKeysOf,
+  volumePrefixOf,
+  volumeRangeOf,
+} from '../../../protocol/volumes.ts'
 
 const APP_KEYS = rangeOf(Buffer.from(FUNCTIONS_PREFIX))
 const REFUSAL = errorBody(
@@ -32,22 +41,37 @@ const REFUSAL = errorBody(
 
 const VOLUME_KEYS = rangeOf(Buffer.from(VOLUMES_PREFIX))
 
+export interface KeyGuard {
+  /** Whether strict access keeps the caller from the keys of apps, and from those of volumes. */
+  readonly guardsApps: boolean
+  readonly guardsVolumes: boolean
+  readonly volumes: () => readonly string[]
+}
+
 /**
- * Returns an error if a well-formed operation can change a key of apps, or of one of the `volumes`,
- * and otherwise null. Both branches of a transaction count.
+ * Returns an error if a well-formed operation can change a guarded key, and otherwise null. Both
+ * branches of a transaction count.
  */
-export function refusalOfAppKeys(
-  operation: Uint8Array,
-  volumes: () => readonly string[],
-): ErrorBody | null {
+export function refusalOfGuardedKeys(operation: Uint8Array, guard: KeyGuard): ErrorBody | null {
   const etcd = operation[0] === ETCD_CODE ? decodeEtcdRequest(operation) : null
   const own = etcd === null ? decodeOperation(operation) : null
   const touches = (keys: KeyRange): boolean =>
     own === null ? changesByEtcd(etcd as EtcdRequest, keys) : changes(own, keys)
-  if (touches(APP_KEYS)) return REFUSAL
-  const volume = touches(VOLUME_KEYS) && volumes().find((one) => touches(volumeRangeOf(one)))
-  if (!volume) return null
-  return errorBody('unauthorised', guardedVolumeText(volume))
+  if (guard.guardsApps && touches(APP_KEYS)) return REFUSAL
+  if (!touches(VOLUME_KEYS)) return null
+  for (const name of guard.volumes()) {
+    if (!touches(volumeRangeOf(name))) continue
+    if (guard.guardsVolumes) return errorBody('unauthorised', guardedVolumeText(name))
+    const { base, primary, step } = volumeKeysOf(name)
+    // A primary makes each of its transactions conditional on its key (volumes/term.ts).
+    if (own?.type === 'transaction' && own.if.some(({ key }) => Buffer.from(primary).equals(key)))
+      continue
+    const logs = ['log/', 'log-'].map((start) => rangeOf(Buffer.from(volumePrefixOf(name) + start)))
+    const keys = [base, primary, step].map((key) => Buffer.from(key))
+    if ([...logs, ...keys.map((from) => ({ from, to: keyAfter(from) }))].some(touches))
+      return errorBody('bad-request', ownKeysText(name))
+  }
+  return null
 }
 
 function changes(request: Operation | KvQuery, keys: KeyRange): boolean {

@@ -49,7 +49,7 @@ import {
 import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { refusalOfAppKeys } from './app-keys.ts'
+import { refusalOfGuardedKeys } from './app-keys.ts'
 import { BulkWindow, SMALL_WRITE_BYTES_MAX } from './bulk-window.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
@@ -315,14 +315,17 @@ export class Store {
   }
 
   /**
-   * Returns why strict access refuses this write of a caller who is no administrator, or null. One
-   * whom a rotation has demoted keeps its volumes, so that `run` goes on through the grace period.
+   * Returns why this write is refused for the keys that it changes, or null. An administrator whom
+   * a rotation has demoted keeps its volumes, so that `run` goes on through the grace period.
    */
-  strictRefusal(operation: Uint8Array, user: Call['user'], wasAdmin = false): ErrorBody | null {
-    if (!this.isStrict) return null
-    return refusalOfAppKeys(operation, () =>
-      wasAdmin || user?.mayWriteKeys(ALL_KEYS) === false ? [] : this.volumeNames(),
-    )
+  keyRefusal(
+    operation: Uint8Array,
+    { user, isAdmin }: Pick<Call, 'user' | 'isAdmin'>,
+    wasAdmin = false,
+  ): ErrorBody | null {
+    const guardsApps = this.isStrict && !isAdmin
+    const guardsVolumes = guardsApps && !wasAdmin && user?.mayWriteKeys(ALL_KEYS) !== false
+    return refusalOfGuardedKeys(operation, { guardsApps, guardsVolumes, volumes: this.volumeNames })
   }
 
   #serviceOf(call: Call): Service {
@@ -334,7 +337,7 @@ export class Store {
   }
 
   #write(call: Call, operation: Uint8Array): Promise<Uint8Array> {
-    const refusal = call.isAdmin ? null : this.strictRefusal(operation, call.user)
+    const refusal = this.keyRefusal(operation, call)
     return refusal === null ? this.#submit(call, operation) : Promise.reject(new Refusal(refusal))
   }
 

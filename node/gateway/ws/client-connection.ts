@@ -98,9 +98,8 @@ export interface AdmittedClient {
   readonly role: ClientRole
   /** Set for a local program without a token. */
   readonly isSameUser?: true | undefined
-  /** Whether only administrators may change apps at present. */
-  readonly guardsApps?: () => boolean
-  readonly strictRefusal?: (operation: Uint8Array) => ErrorBody | null
+  /** Returns why the client may not change the keys of this operation, or null. */
+  readonly keyRefusal?: (operation: Uint8Array, isAdmin: boolean) => ErrorBody | null
   /** Returns the epoch of the client's token or key. A client with the topic may inherit keys. */
   readonly epoch?: () => number | undefined
   readonly confirmAdmin?: ConfirmAdmin
@@ -318,8 +317,9 @@ export class ClientConnection {
     const { requestId, command } = request
     const checked = refusalWithout(this.#role, 'write') ?? checks.command(command, limits)
     if ('code' in checked) return this.send(errorAnswer(requestId, checked))
-    const guarded = this.#role !== 'admin' && this.#admitted.guardsApps?.() && operationOf(checked)
-    const refusal = (guarded && this.#admitted.strictRefusal?.(guarded)) || null
+    const operation = operationOf(checked)
+    const refusal =
+      (operation && this.#admitted.keyRefusal?.(operation, this.#role === 'admin')) || null
     if (refusal !== null) return this.send(errorAnswer(requestId, refusal))
     const timeoutMs = this.#timeout(request.timeoutMs)
     if (isOpening(command)) {

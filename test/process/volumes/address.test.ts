@@ -14,7 +14,7 @@ import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, NAMED_CERTIFICATES } from '../../support/network/certificate.ts'
 import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { startProxy } from '../../support/process/proxy.ts'
-import { Machine, machinesOf, mayMount } from './lab.ts'
+import { type Machine, machinesOf, mayMount } from './lab.ts'
 
 const mounted = mayMount() ? test : test.skip
 test.after.each(cleanUp)
@@ -83,6 +83,7 @@ mounted('a domain leads to the primary from any node, also after a takeover', as
     [seen.host, seen['x-forwarded-for'], seen['x-forwarded-proto'], seen.forwarded],
     ['node.example', '127.0.0.9', 'https', undefined],
   )
+  assert.not.match((await answerOf(get('/peer')))[1], '127.0.0.1')
   assert.is((await answerOf(get('/headers', { host: 'localhost' })))[0], 421)
   await echoes(get)
   await answerOf(get(`/sh?line=${encodeURIComponent('echo kept > value')}`))
@@ -135,17 +136,6 @@ mounted("`proxy` serves it at NAME.localhost, with an app's checks", async () =>
   await eventually('the refusal', async () => (await statusOf()) === 403)
   await command(first, 'user grant laptop --call notes')
   await eventually('the grant', async () => (await statusOf()) === 200)
-})
-
-mounted("a replica warns if its port is not one of the primary's", async () => {
-  const [first] = (await machinesOf(1)) as [Machine]
-  const other = new Machine(first.node, [await freePort(), first.target])
-  first.start()
-  await first.says('is the primary')
-  other.start()
-  await other.says(`port ${other.port} gets no answers`)
-  assert.match(other.run.stderr, `listens on ${first.port}.`)
-  assert.not.match(first.run.stderr, 'warning')
 })
 
 test.run()

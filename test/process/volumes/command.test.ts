@@ -54,8 +54,6 @@ mounted(
     fs.rmSync(join(second.folder, 'mine'))
     second.start()
     await second.says('a replica')
-    fs.writeFileSync(join(first.folder, 'stray'), 'from outside')
-    await first.says('are not replicated')
     await first.run.kill()
     assert.equal(await second.ask('/tree'), tree)
   },
@@ -163,7 +161,7 @@ mounted('files that have changed after an interrupted first run are not moved aw
   const { signal } = new AbortController()
   fs.writeFileSync(join(path, 'notes'), 'old')
   const folder = await VolumeFolder.open(path, 'notes')
-  await folder.import('id', () => false, signal)
+  await folder.import('id', { isLocal: () => false, keepsLinks: false, say() {} }, signal)
   fs.writeFileSync(join(path, 'notes'), 'newer')
   assert.match(
     (await folder.join('id', signal).catch(String)) as string,
@@ -201,15 +199,12 @@ mounted("a node's directory and another program's keys are not taken over", asyn
   assert.match(await run(first.folder), 'but there is volumes/notes/step')
 })
 
-mounted('a missing command is refused, and the program cannot switch to another user', async () => {
+mounted('a missing command is refused', async () => {
   const [first] = await two()
   const line = `run notes --volume ${first.folder} --data ${first.node.options.data} -- no-such-program`
   assert.match((await raft(line.split(' '))).stderr, 'no-such-program must exist')
   const given = { command: ['no-such-program'], folder: first.folder } as never
   assert.not.ok(isMissing(given, { env: { PATH: `/bin:${first.folder}/venv/bin` } }))
-  first.start()
-  await first.says('is the primary')
-  assert.match(await first.sh('setpriv --reuid 4321 id -u'), /setresuid failed/)
 })
 
 test('a name or a number in the log cannot lead out of a copy', () => {
@@ -272,6 +267,8 @@ test('a wrong command line says what is required', async () => {
     ['notes --volume d --local a.log b.log -- x', 'b.log stands before it'],
     ['notes --volume d --port 80:81 --port 80:82 -- x', 'gives it several'],
     ['notes --volume d --port 80 -- x', '[HOST:]LISTEN:TARGET'],
+    ['notes --volume d --fsync never -- x', 'takes cluster or local'],
+    ['notes --volume d --stop-timeout 30 -- x', 'which means 30 ms'],
     ['notes --volume d --port 80:80 -- x', 'the program needs that port'],
   ] as const) {
     const { code, stderr } = await raft(['run', ...words.split(' ')])

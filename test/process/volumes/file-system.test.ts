@@ -16,20 +16,13 @@ import { type BaseRecord, Outdated, VolumeStore } from '../../../volumes/store.t
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { SEED } from '../../support/seed.ts'
-import { type Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
+import { type Machine, mayMount, primaryOf, started } from './lab.ts'
 import { callAt, treeOf } from './random-calls.ts'
 
 const mounted = mayMount() ? test : test.skip
 test.after.each(cleanUp)
 
-async function pair(flags: string[] = []): Promise<[Machine, Machine]> {
-  const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
-  for (const one of [first, second]) {
-    one.start(['--data', `${one.node.options.data}`, ...flags])
-    await one.says('this machine is')
-  }
-  return [first, second]
-}
+const pair = (flags?: string[]) => started(2, flags)
 
 mounted(
   'random calls give the results and the tree of a plain folder, also after takeovers',
@@ -68,15 +61,10 @@ for call in ['flock', 'lockf']:
 s = socket.socket(socket.AF_UNIX); s.bind('socket'); s.listen(); socket.socket(socket.AF_UNIX).connect('socket')
 os.mkfifo('pipe'); os.utime('pipe', ns=(5, -1500000000))
 open('sparse', 'w').truncate(2 ** 40)
-for call in [lambda: os.setxattr('mapped', 'user.a', b'b'), lambda: os.chown('mapped', 12345, -1), lambda: os.mknod('null', 0o20666, 259)]:
+for call in [lambda: os.setxattr('mapped', 'user.a', b'b'), lambda: os.mknod('null', 0o20666, 259)]:
   try: call()
   except OSError as error: print(errno.errorcode[error.errno])`
-    const file = join(temporaryDirectory(), 'calls.py')
-    writeFileSync(file, script)
-    assert.match(
-      await first.sh(`python3 ${file}`),
-      /^flock True\nlockf True\nENOTSUP\n(EPERM|EINVAL)\nEPERM\n$/,
-    )
+    assert.match(await first.python(script), /^flock True\nlockf True\nENOTSUP\nEPERM\n$/)
     await first.run.kill()
     const seen = await second.sh(
       'ls; tr -d "\\0" < mapped; stat -c " %F %.3Y" pipe; stat -c %s sparse',

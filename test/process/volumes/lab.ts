@@ -1,12 +1,15 @@
 /** Machines that each have a node and a `raft-p2p run` of the same volume. */
+
 import { spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { accessSync, constants } from 'node:fs'
+import { accessSync, constants, writeFileSync } from 'node:fs'
 import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { buildSync } from 'esbuild'
 import * as assert from 'uvu/assert'
+import { diagnose } from '../../../diagnosis/diagnosis.ts'
+import type { Step } from '../../../protocol/kv/transaction.ts'
 import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
@@ -16,11 +19,12 @@ import {
   ROOT,
   Running,
   type RuntimeName,
+  raft,
   runtimeCommand,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-
 import type { NatMachine } from '../../support/process/nat-lab.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
 
 /** Where no volume can be mounted, this prints the reason to skip. */
 export function mayMount(): boolean {
@@ -83,6 +87,12 @@ export class Machine {
     return this.run
   }
 
+  /** Starts `run` with further flags, and waits until it is the primary or a replica. */
+  async join(flags: string[] = [], prefix: string[] = []): Promise<void> {
+    this.start(['--data', `${this.node.options.data}`, ...flags], prefix)
+    await this.says('this machine is')
+  }
+
   get role(): string | undefined {
     if (this.run.exit !== null) return undefined
     return [...this.run.stderr.matchAll(/this machine is (the primary|a replica|no longer)/g)].at(
@@ -96,6 +106,13 @@ export class Machine {
       () => this.run.stderr.includes(text),
       40_000,
     )
+  }
+
+  /** Runs a Python script in the volume, and returns what it prints. */
+  python(script: string, after = ''): Promise<string> {
+    const file = join(temporaryDirectory(), 'script.py')
+    writeFileSync(file, script)
+    return this.sh(`python3 ${file} ${after}`)
   }
 
   async ask(path: string, timeoutMs = 40_000) {
@@ -181,4 +198,51 @@ export async function failOver(
   await primaryOf(others)
   for (const one of others) assert.is(await one.sh('cat answered'), `${value}\n`)
   return primary
+}
+
+export const at = ({ node }: Machine, line: string) =>
+  raft([...line.split(' '), '--data', `${node.options.data}`])
+
+export async function ok(machine: Machine, line: string): Promise<string> {
+  const { code, stdout, stderr } = await at(machine, line)
+  assert.is(code, 0, `${line}: ${stdout}${stderr}`)
+  return stdout
+}
+
+export async function refused(
+  machine: Machine,
+  line: string,
+  text: string | RegExp,
+): Promise<void> {
+  const { code, stderr } = await at(machine, line)
+  assert.is.not(code, 0, line)
+  assert.match(stderr, text)
+}
+
+export function hasFindings({ node }: Machine, wanted: string): Promise<unknown> {
+  let kinds = ''
+  return eventually(
+    () => `the findings "${wanted}"; seen: "${kinds}"`,
+    async () => {
+      const all = diagnose(await node.status()).findings.map(({ kind }) => kind)
+      kinds = all.filter((kind) => kind.startsWith('volume')).join()
+      return kinds === wanted
+    },
+    60_000,
+  )
+}
+
+/** Changes a volume's keys past the node's guard, as a node of 0.7.0 would allow. */
+export function behindPrimary({ node }: Machine, steps: readonly Step[]): Promise<unknown> {
+  const always = ['volumes/notes/primary', 'createRevision', '<', 2 ** 50] as const
+  return asAdmin(node, (admin) => admin.txn({ if: [always], do: steps }))
+}
+
+/** Starts machines that share one node. The first becomes the primary. */
+export async function started(count: 1, flags?: string[]): Promise<[Machine]>
+export async function started(count: 2, flags?: string[]): Promise<[Machine, Machine]>
+export async function started(count: number, flags: string[] = []): Promise<Machine[]> {
+  const machines = await machinesOf(count, 1)
+  for (const one of machines) await one.join(flags)
+  return machines
 }

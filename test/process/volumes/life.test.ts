@@ -10,7 +10,6 @@ import { json } from 'node:stream/consumers'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
-import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import type { Alert } from '../../../server/alerts/send-alert.ts'
 import {
   cleanUp,
@@ -19,27 +18,22 @@ import {
   raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
+import {
+  at,
+  behindPrimary,
+  hasFindings,
+  Machine,
+  machinesOf,
+  mayMount,
+  ok,
+  primaryOf,
+  refused,
+} from './lab.ts'
 import { treeOf } from './random-calls.ts'
 
 const mounted = mayMount() ? test : test.skip
 const asRoot = process.getuid?.() === 0 ? mounted : test.skip
 test.after.each(cleanUp)
-
-const at = ({ node }: Machine, line: string) =>
-  raft([...line.split(' '), '--data', `${node.options.data}`])
-
-async function ok(machine: Machine, line: string): Promise<string> {
-  const { code, stdout, stderr } = await at(machine, line)
-  assert.is(code, 0, `${line}: ${stdout}${stderr}`)
-  return stdout
-}
-
-async function refused(machine: Machine, line: string, text: string | RegExp): Promise<void> {
-  const { code, stderr } = await at(machine, line)
-  assert.is.not(code, 0, line)
-  assert.match(stderr, text)
-}
 
 async function pair(): Promise<[Machine, Machine]> {
   const machines = await machinesOf(2, 1)
@@ -57,19 +51,6 @@ async function fill(machine: Machine, seed: number): Promise<string[]> {
   for (let count = 0; count < 3; count++) await machine.sh('head -c 1500000 /dev/urandom > large')
   for (let count = 0; count < 60; count++) await machine.sh(`echo ${seed} ${count} >> small`)
   return machine.ask('/tree')
-}
-
-function hasFindings({ node }: Machine, wanted: string): Promise<unknown> {
-  let kinds = ''
-  return eventually(
-    () => `the findings "${wanted}"; seen: "${kinds}"`,
-    async () => {
-      const all = diagnose(await node.status()).findings.map(({ kind }) => kind)
-      kinds = all.filter((kind) => kind.startsWith('volume')).join()
-      return kinds === wanted
-    },
-    60_000,
-  )
 }
 
 asRoot('status shows the machines, and a move keeps the last write', async () => {
@@ -214,22 +195,10 @@ mounted("a key that is only named like a volume's log is listed, exported and un
   await refused(first, 'undo volume notes --at 1 --to mine', `but there is ${key}`)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
   assert.not.match(await ok(first, 'export --prefix volumes/notes/log'), 'volumes/notes')
-  assert.not.match(await ok(first, 'del --prefix volumes/ --dry-run'), 'volume mine')
+  await refused(first, 'del --prefix volumes/ --dry-run', 'hold the volume notes')
   const { stderr } = await at(first, 'del --prefix volumes/mine/')
   await ok(first, /To undo this: .*(undo keys .*)/.exec(stderr)?.[1] ?? stderr)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
-})
-
-mounted('a delete of the keys of a volume with an empty log names `undo volume`', async () => {
-  const [first] = (await machinesOf(1)) as [Machine]
-  await ok(first, 'config set restore-points=on')
-  first.start()
-  await first.says('is the primary')
-  await first.run.stop()
-  await ok(first, 'del --prefix volumes/notes/log --without-point')
-  const plan = await ok(first, 'del --prefix volumes/ --dry-run')
-  assert.match(plan, 'The volume notes returns with `undo volume notes`')
-  assert.match((await at(first, 'del --prefix volumes/notes/')).stderr, 'undo volume notes')
 })
 
 mounted(
@@ -242,7 +211,7 @@ mounted(
     for (const word of ['one', 'two']) await first.sh(`echo ${word} >> value`)
     await first.run.stop()
     await ok(first, 'points take')
-    await ok(first, 'del volumes/notes/base')
+    await behindPrimary(first, [['delete', 'volumes/notes/base']])
     const other = new Machine(first.node, [first.port, first.target])
     assert.is.not((await other.start().ended()).code, 0)
     assert.match(other.run.stderr, /but there is volumes\/notes\/log.*undo volume notes/s)
@@ -342,7 +311,7 @@ mounted('once access is strict, a write token can neither change nor run the vol
   await second.says('a replica')
   await first.sh('echo kept > value')
   await ok(first, 'config set access=strict --yes')
-  for (const line of ['del volumes/notes/base', 'files rm vol-notes --recursive --without-point'])
+  for (const line of ['del volumes/notes/next', 'files rm vol-notes --recursive --without-point'])
     assert.match(
       (await raft([...line.split(' '), ...away], { env })).stderr,
       /with strict access.* the grants --write volumes\/notes\/ --write-bucket vol-notes/,

@@ -5,6 +5,10 @@ import { callAt, treeOf } from './random-calls.ts'
 
 const [root = '', port] = process.argv.slice(2)
 
+const signals: string[] = []
+for (const name of ['SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'])
+  process.on(name, () => signals.push(name))
+
 // A test may keep connections open for as long as it needs.
 const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
   const { pathname, searchParams } = new URL(`${request.url}`, 'http://localhost')
@@ -17,6 +21,10 @@ const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     '/tree': () => treeOf(root, searchParams.has('exact')),
     '/sh': () => `${execSync(`(${searchParams.get('line')}) 2>&1 || true`, { cwd: root })}`,
     '/headers': () => request.headers,
+    '/env': () => process.env,
+    '/pid': () => process.pid,
+    '/signals': () => signals,
+    '/peer': () => request.socket.remoteAddress,
     '/exit': () => process.exit(number('code')),
   }
   response.end(JSON.stringify(answers[pathname]?.()))

@@ -1,15 +1,19 @@
 /**
- * The two programs of the soak: `soak-program.ts sqlite|files FOLDER [PORT]`. Each keeps a ledger
- * of numbered writes, and never syncs. Without a port it checks the folder, and prints the ledger.
+ * The programs of the soak: `soak-program.ts sqlite|files|worker FOLDER [PORT BROKER]`. Each keeps
+ * a ledger of numbered writes. Only the worker syncs. It also makes writes by itself, and
+ * acknowledges them at the Unix socket BROKER, past the gate. Without a port a program checks the
+ * folder, and prints the ledger.
  */
-import { createHash } from 'node:crypto'
+import { createHash, randomUUID } from 'node:crypto'
 import fs from 'node:fs'
 import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
+import { connect } from 'node:net'
 
 /** Only this many of the newest writes keep their body, so that the volume stays small. */
 const BODIES = 40
 const PAGE_IDS = 100
+const JOB_MS = 100
 
 interface Ledger {
   count(): number
@@ -26,10 +30,10 @@ function bodyOf(id: string): Buffer {
   return createHash('shake128', { outputLength }).update(id).digest()
 }
 
-function inSqlite(): Ledger {
+function inSqlite(synchronous: string): Ledger {
   const { DatabaseSync } = createRequire(import.meta.url)('node:sqlite')
   const db = new DatabaseSync('ledger.db')
-  db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 200;
+  db.exec(`PRAGMA journal_mode = WAL; PRAGMA synchronous = ${synchronous}; PRAGMA wal_autocheckpoint = 200;
     CREATE TABLE IF NOT EXISTS writes (number INTEGER PRIMARY KEY, id TEXT UNIQUE, body BLOB)`)
   const one = <T>(sql: string, ...values: number[]) =>
     Object.values(db.prepare(sql).get(...values) ?? {})[0] as T
@@ -74,9 +78,9 @@ function inFiles(): Ledger {
   }
 }
 
-const [kind, folder = '', port] = process.argv.slice(2)
+const [kind, folder = '', port, broker = ''] = process.argv.slice(2)
 process.chdir(folder)
-const ledger = kind === 'sqlite' ? inSqlite() : inFiles()
+const ledger = kind === 'files' ? inFiles() : inSqlite(kind === 'worker' ? 'FULL' : 'OFF')
 
 function checkBody(number: number): void {
   if (number > 0 && !bodyOf(ledger.idAt(number)).equals(ledger.bodyAt(number)))
@@ -97,8 +101,20 @@ function answer(path: string): object {
   return { ids, integrity: ledger.integrity() }
 }
 
+function work(): void {
+  const socket = connect(broker)
+  setInterval(() => {
+    try {
+      socket.write(`${JSON.stringify(answer(`/write/${randomUUID()}-100`))}\n`)
+    } catch {
+      // A job whose commit has failed is not acknowledged.
+    }
+  }, JOB_MS)
+}
+
 if (port === undefined) console.log(JSON.stringify(answer('/all')))
 else {
+  if (kind === 'worker') work()
   createServer({ keepAliveTimeout: 0 }, (request, response) => {
     try {
       response.end(JSON.stringify(answer(`${request.url}`)))

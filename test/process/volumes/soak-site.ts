@@ -1,4 +1,4 @@
-/** The machines of the soak, and the callers of its two programs. */
+/** The machines of the soak, and the callers of its programs. */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { statfsSync } from 'node:fs'
 import { Agent, get } from 'node:http'
@@ -17,10 +17,11 @@ import {
 import type { NatHost } from '../../support/process/nat-lab.ts'
 
 /** Each is also the name of its program's volume. */
-export const KINDS = ['sqlite', 'files'] as const
+export const KINDS = ['sqlite', 'files', 'worker'] as const
 export type Kind = (typeof KINDS)[number]
 
-const PORTS = { sqlite: 8080, files: 8081 }
+const PORTS = { sqlite: 8080, files: 8081, worker: 8082 }
+export const BROKER = join(temporaryDirectory(), 'broker')
 const DISK_BYTES = 4 * 2 ** 30
 /** It outlasts every pause, so that a caller still hears what a former primary answers. */
 const CALL_MS_MAX = 30_000
@@ -76,7 +77,7 @@ export class Site {
     const target = `${PORTS[kind] + 1000}`
     this.runs[kind] = this.command(
       `run ${kind} --volume ${folder} --port ${PORTS[kind]}:${target}`,
-      [...['--', process.execPath, '--no-warnings', this.#program, kind, folder, target]],
+      [...['--', process.execPath, '--no-warnings', this.#program, kind, folder, target, BROKER]],
     )
   }
 
@@ -115,7 +116,7 @@ type Answer = { count: number; id: string } | { error: string }
  */
 export class Callers {
   readonly kind: Kind
-  readonly counts = { writes: 0, large: 0, reads: 0, noSpace: 0, unanswered: 0 }
+  readonly counts = { writes: 0, large: 0, reads: 0, noSpace: 0, unanswered: 0, jobs: 0 }
   readonly violations: string[] = []
   /** The highest count that was answered. */
   highest = 0
@@ -155,6 +156,14 @@ export class Callers {
   async burst(site: Site, bytes = 100): Promise<void> {
     for (const endMs = performance.now() + BURST_MS; performance.now() < endMs; await sleep(50))
       await this.#call(site, this.#idAt(site, bytes), false, bytes >= LARGE_BYTES)
+  }
+
+  /** Takes what the worker has acknowledged by an outgoing call. */
+  noteJob({ count, id }: { count: number; id: string }): void {
+    const known = this.#ids.getOrInsert(count, id)
+    if (known !== id) this.violations.push(`the job ${id} has the count ${count} of ${known}`)
+    this.highest = Math.max(this.highest, count)
+    this.counts.jobs++
   }
 
   stop(): void {

@@ -1,13 +1,16 @@
 // timeout: 2700 s
 // long
 /**
- * Two programs run on three machines for `SOAK_MINUTES`, 30 by default, and at least until each
+ * Three programs run on three machines for `SOAK_MINUTES`, 30 by default, and at least until each
  * fault has happened once. Restore points and backups are taken beside the faults. No answered
  * write may be lost, and at most one primary may answer. The seed draws the faults and the calls.
  */
+
 import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { buildSync } from 'esbuild'
 import { test } from 'uvu'
@@ -27,7 +30,7 @@ import {
 import { createNatLab, type NatLab, natLabAllowed } from '../../support/process/nat-lab.ts'
 import { SEED } from '../../support/seed.ts'
 import { mayMount } from './lab.ts'
-import { BURST_MS, Callers, KINDS, type Kind, LARGE_BYTES, Site } from './soak-site.ts'
+import { BROKER, BURST_MS, Callers, KINDS, type Kind, LARGE_BYTES, Site } from './soak-site.ts'
 
 const SOAK_MS = Number(process.env.SOAK_MINUTES ?? 30) * 60_000
 const LEASE_MS = 3000
@@ -176,7 +179,7 @@ function checkAnswers(): void {
   assert.is(violations.length, 0, violations.slice(0, 10).join('\n'))
 }
 
-/** Waits until both programs have answered a new write through every machine. */
+/** Waits until all programs have answered a new write through every machine. */
 async function recovered(): Promise<void> {
   const before = callers.map(({ highest }) => highest)
   await eventually(
@@ -226,10 +229,12 @@ async function ledgerIn(kind: Kind, folder: string) {
 async function checkLedgers(): Promise<void> {
   checkAnswers()
   for (const one of callers) {
-    for (const site of sites) one.check(site.name, await site.ask(one.kind, '/all'))
+    // The worker goes on, so a ledger needs only what was acknowledged before it was read.
+    const least = one.highest
+    for (const site of sites) one.check(site.name, await site.ask(one.kind, '/all'), least)
     const folder = join(root, `copy-${one.kind}`)
     await command(dice.pick(sites), `volumes copy ${one.kind} ${folder}`)
-    one.check('the copy', await ledgerIn(one.kind, folder))
+    one.check('the copy', await ledgerIn(one.kind, folder), least)
   }
   for (const { id, counts } of backups) {
     const folder = join(root, `export-${id}`)
@@ -247,6 +252,13 @@ async function checkLedgers(): Promise<void> {
 async function setUp(): Promise<void> {
   const entryPoints = [join(ROOT, 'test/process/volumes/soak-program.ts')]
   buildSync({ entryPoints, outfile: program, bundle: true, platform: 'node', format: 'esm' })
+  const takeJobs = (input: NodeJS.ReadableStream) =>
+    createInterface({ input })
+      .on('line', (line) => callersOf('worker').noteJob(JSON.parse(line)))
+      .on('error', () => {})
+  createServer((socket) => takeJobs(socket.unref()))
+    .listen(BROKER)
+    .unref()
   lab = await createNatLab(['open', 'open', 'open'])
   sites = lab.hosts.map((host, at) => new Site(`n${at + 1}`, host, program))
   await agreed(nodes())

@@ -52,6 +52,11 @@ export class Cluster {
   /** Emits `step` at each transaction of a primary, and `base` at each new base. */
   readonly #progress = new EventEmitter().setMaxListeners(0)
   #lastSequence = 0
+  /** The files that keys name, and one of them that is lost. The primary then lives on. */
+  #named: string[] = []
+  #lost: string | null = null
+  /** The leases of the primaries that were killed or deposed. */
+  readonly #doomed = new Set<number | undefined>()
 
   constructor(client: Client, dice: Dice, events: ClusterEvents) {
     this.#client = client
@@ -69,6 +74,18 @@ export class Cluster {
     await this.#inTurn(() => this.#revoke(lease))
   }
 
+  /** `lease` is that of a primary that has the whole log. */
+  mayLoseFile(lease: number): void {
+    if (this.#dice.below(25) !== 0) return
+    void this.#inTurn(async () => {
+      if (this.#lost !== null || this.#doomed.has(lease)) return
+      if (this.#item('primary')?.lease !== lease) return
+      if (this.#named.length === 0) return
+      this.#lost = this.#dice.pick(this.#named)
+      this.#bucket.delete(this.#lost)
+    })
+  }
+
   async settle(): Promise<void> {
     await Promise.all(this.#late)
   }
@@ -80,6 +97,11 @@ export class Cluster {
       for await (const item of items) yield await send(name, async () => item)
     }
     const files = {
+      async *list() {
+        yield* (await send('inventory', async () =>
+          [...bucket.keys()].map((key) => ({ key })),
+        )) as object[]
+      },
       put: (_: string, key: string, bytes: Uint8Array) =>
         send('put', async () => bucket.set(key, Uint8Array.from(bytes))),
       get: (_: string, key: string) =>
@@ -90,9 +112,14 @@ export class Cluster {
     }
     const admin = (_: string, request: Uint8Array) => {
       const { type, keys } = decodeMessage(request).head as { type: string; keys: string[] }
+      if (type === 'check')
+        return send('check', async () => encodeMessage({ damaged: [], next: null }))
       return send(type === 'list' ? 'files' : 'delete', async () => {
         if (type === 'list')
-          return encodeMessage({ files: [...bucket.keys()].map((key) => ({ key })), next: null })
+          return encodeMessage({
+            files: [...bucket.keys()].map((key) => ({ key, version: 1 })),
+            next: null,
+          })
         for (const key of keys) bucket.delete(key)
         return encodeMessage({})
       })
@@ -144,6 +171,8 @@ export class Cluster {
     const dice = this.#dice
     const isPrimary = this.#isPrimary(process)
     if (dice.below(isPrimary ? odds : 400) !== 0) return
+    if (isPrimary && this.#lost !== null) return
+    this.#doomed.add(process.lease)
     if (!isPrimary || dice.below(3) === 0) {
       this.#events.count(isPrimary ? 'killed primary' : 'killed replica')
       return process.stop.abort(new InjectedFault('the process is killed'))
@@ -171,6 +200,7 @@ export class Cluster {
   async #apply(process: Process, name: string, request: Request): Promise<unknown> {
     const result = await request()
     if (name === 'grantLease') process.lease = (result as { lease: number }).lease
+    if (name === 'delete') this.#events.count('removed files')
     if (name === 'revokeLease') await this.#readKeys()
     if (name === 'txn' || name === 'delete') await this.#check(process).catch(this.#events.fail)
     return result
@@ -198,9 +228,14 @@ export class Cluster {
     assert.ok(sequence <= this.#lastSequence + 1, 'the log has no gap')
     this.#lastSequence = Math.max(this.#lastSequence, sequence)
     const logFiles = entries.flatMap((entry) => ('file' in entry ? entry.file : []))
-    const missing = [...this.#baseFiles, ...logFiles].filter((file) => !this.#bucket.has(file))
+    this.#named = [...this.#baseFiles, ...logFiles]
+    if (this.#lost !== null && !this.#named.includes(this.#lost)) {
+      this.#events.count('repaired loss')
+      this.#lost = null
+    }
+    const missing = this.#named.filter((file) => file !== this.#lost && !this.#bucket.has(file))
     assert.equal(missing, [], 'each file that a key names exists')
-    if (isNewBase) await this.#events.newBase()
+    if (isNewBase && this.#lost === null) await this.#events.newBase()
     if (isChanged) this.#progress.emit(isNewBase ? 'base' : 'step')
   }
 

@@ -22,7 +22,7 @@ const PARALLEL_WORLDS = Math.min(4, WORLDS)
 const EXTRA_WORLDS_MAX = 10
 const SITUATIONS = [
   ...['base after noteBase', 'base after restore', 'outdated replica'],
-  ...['killed primary', 'deposed primary'],
+  ...['killed primary', 'deposed primary', 'repaired loss', 'removed files'],
   ...['lost request', 'late request', 'unanswered request'],
 ]
 

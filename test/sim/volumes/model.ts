@@ -20,8 +20,8 @@ const keyOf = ({ parent, name }: Place): string => JSON.stringify([parent, name]
 const sums = new WeakMap<Buffer, number>()
 
 function lineOf(key: string, inode: Inode, bytes: Buffer): string {
-  const { id, mode, size, links, atimeUs, mtimeUs, ctimeUs, target } = inode
-  const attributes = [id, mode, size, links, atimeUs, mtimeUs, ctimeUs, target]
+  const { id, mode, size, links, atimeUs, mtimeUs, ctimeUs, target, uid, gid } = inode
+  const attributes = [id, mode, size, links, atimeUs, mtimeUs, ctimeUs, target, uid, gid]
   if (!sums.has(bytes)) sums.set(bytes, crc32(bytes))
   return `${key} ${attributes} has ${bytes.length} bytes with the sum ${sums.get(bytes)}`
 }
@@ -98,11 +98,16 @@ export class RandomProgram {
     const replaced = this.#names.get(keyOf(to))
     if (inode === undefined) {
       const type = dice.pick([S_IFREG, S_IFREG, S_IFREG, S_IFREG, S_IFLNK, S_IFDIR])
-      const made = this.#files.create(from, type | 0o644, type === S_IFLNK ? 'x\xfe' : undefined)
+      const target = type === S_IFLNK ? 'x\xfe' : undefined
+      const made = this.#files.create(from, type | 0o644, target, { uid: dice.pick([null, 7]) })
       this.#names.set(keyOf(from), made)
       if (type === S_IFREG) this.#bytes.set(made, NONE)
     } else if (inode.entries?.size || inode === replaced || dice.below(4) === 0) {
-      this.#files.set(inode, { mode: dice.below(0o1000), atimeUs: dice.next() })
+      this.#files.set(inode, {
+        mode: dice.below(0o10000),
+        atimeUs: dice.next(),
+        gid: dice.pick([null, 8]),
+      })
     } else if (inode.entries !== undefined || replaced?.entries || dice.below(3) === 0) {
       this.#files.remove(from)
       this.#names.delete(keyOf(from))

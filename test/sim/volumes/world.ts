@@ -2,6 +2,7 @@
  * Three machines share a volume. Each goes through the steps of volumes/volume.ts and
  * volumes/primary.ts with the production parts, and with a random program in place of the mount.
  */
+
 import { rmSync } from 'node:fs'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
@@ -12,6 +13,7 @@ import { Contents } from '../../../volumes/copy/contents.ts'
 import { LocalCopy } from '../../../volumes/copy/local-copy.ts'
 import { FileSystem } from '../../../volumes/fuse/file-system.ts'
 import { writeBase } from '../../../volumes/log/base-writer.ts'
+import { Checkpoint, encodeCheckpoint } from '../../../volumes/log/checkpoint.ts'
 import { LogReader } from '../../../volumes/log/log-reader.ts'
 import { LogWriter } from '../../../volumes/log/log-writer.ts'
 import { restore } from '../../../volumes/log/restore.ts'
@@ -133,7 +135,7 @@ export class VolumeWorld {
       onAbort(signal, () => void lease.release())
       await reader.catchUp((request) => ask(request, signal))
       const base = (await ask(() => store.base(signal), signal)) as BaseRecord
-      const history = await this.#takeOver(process, copy)
+      const history = await this.#takeOver(process, copy, base)
       const kind = base.sequence > first.sequence ? 'base after noteBase' : 'base after restore'
       await this.#lead({ term, copy, base, history }, () => this.#count(kind))
     } finally {
@@ -142,11 +144,19 @@ export class VolumeWorld {
     }
   }
 
-  async #takeOver({ isDeposed, stop }: Process, copy: LocalCopy): Promise<History> {
+  async #takeOver(
+    { isDeposed, stop }: Process,
+    copy: LocalCopy,
+    base: BaseRecord,
+  ): Promise<History> {
     const state = stateOf(copy)
     const history = { states: [state], stored: 0, inherited: 0 }
     // A machine that was deposed before it began must not be able to store any change.
     if (isDeposed) return history
+    const checkpoint = await Checkpoint.decode(await encodeCheckpoint(copy, base))
+    const reopened = await checkpoint.open(new Contents(copy.contents.folder), NEVER)
+    assert.is(stateOf(reopened), state, 'a checkpoint must give the same state')
+    reopened.contents.close()
     const fresh = await this.#freshState()
     stop.signal.throwIfAborted()
     assert.is(state, fresh, 'a successor must have the same state as a fresh restore')
@@ -163,7 +173,7 @@ export class VolumeWorld {
   ): Promise<void> {
     const { term, copy, base, history } = parts
     const dice = this.#dice
-    const writer = new LogWriter(term, copy.sequence, (entry) => upkeep.note(entry))
+    const writer = new LogWriter(term, copy.sequence, () => upkeep)
     const files = new FileSystem({ copy, isLocal: () => false, log: (one) => writer.add(one) })
     const program = new RandomProgram(files, dice)
     const change = async (count: number): Promise<void> => {
@@ -176,6 +186,7 @@ export class VolumeWorld {
     const stored = async (): Promise<void> => {
       const position = history.states.length - 1
       await writer.stored()
+      this.#cluster.mayLoseFile(term.lease.id)
       history.stored = Math.max(history.stored, position)
       assert.ok(position <= history.inherited, 'a change counts as stored that the successor lacks')
     }
@@ -187,8 +198,13 @@ export class VolumeWorld {
         .catch((error) => this.#fail(error))
       return writer.cut()
     }
-    const limits = { inlineCount: dice.between(2, 6), inlineBytes: 20_000, logBytes: 2000 }
-    const upkeep = new Upkeep({ term, copy, log: { cut, stored } }, base, limits)
+    const limits = {
+      inlineCount: dice.between(2, 6),
+      inlineBytes: 20_000,
+      logBytes: 2000,
+      inspectionMs: 300,
+    }
+    const upkeep: Upkeep = new Upkeep({ term, copy, log: { cut, stored }, say() {} }, base, limits)
     for (const entry of await term.persist((signal) => term.store.log(signal))) upkeep.note(entry)
     const work = async (): Promise<void> => {
       while (!term.ended.aborted) {

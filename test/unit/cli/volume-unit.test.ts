@@ -18,7 +18,7 @@ const textOf = (unit: Unit): string =>
   volumeUnitText(
     unit,
     { name: 'raft-p2p-run-notes', topicPath: '/etc/raft-p2p/topic-notes' },
-    { uid: 1000, umask: 0o27 },
+    { uid: 1000, umask: 0o27, stopMs: 90_000 },
   )
 const wanted = (flags: Record<string, unknown>, env = {}) => ({ flags, io: { env } })
 

@@ -107,13 +107,14 @@ class ModelledFile {
   #restart(size: number): void {
     this.contents.close()
     this.contents = new Contents(FOLDER)
-    const isKept = this.contents.adopt({ id: 2, size })
+    const isKept = this.contents.mayHave({ id: 2, size })
     this.bytes = Buffer.concat([isKept ? this.bytes : Buffer.alloc(0), Buffer.alloc(size)], size)
     for (let at = 0; isKept && at < size; at += 2 * BLOCK_BYTES) {
       const found = this.contents.learn(this.file, at, Buffer.alloc(2 * BLOCK_BYTES, 1))
       const rest = Buffer.concat([this.bytes.subarray(at)], found.length)
       assert.ok(found.equals(rest), `the bytes that were learned from ${at} differ`)
     }
+    this.contents.adopt({ id: 2, size }, isKept)
     this.isSuspect = false
   }
 }

@@ -289,15 +289,18 @@ const SCHEMAS: Readonly<Record<string, Json>> = {
       s3Url: TEXT,
       alerts: TEXT,
       volumes: list(
-        object({
-          name: TEXT,
-          sizeBytes: orNull(WHOLE),
-          storedBytes: WHOLE,
-          primary: orNull(TEXT),
-          ports: list(WHOLE),
-          replicas: list(object({ machine: TEXT, behindMs: WHOLE }, { problem: TEXT })),
-          failures: list(object({ machine: TEXT, failure: TEXT })),
-        }),
+        object(
+          {
+            name: TEXT,
+            sizeBytes: orNull(WHOLE),
+            storedBytes: WHOLE,
+            primary: orNull(TEXT),
+            ports: list(WHOLE),
+            replicas: list(object({ machine: TEXT, behindMs: WHOLE }, { problem: TEXT })),
+            failures: list(object({ machine: TEXT, failure: TEXT })),
+          },
+          { strays: list(object({ machine: TEXT, path: TEXT })) },
+        ),
       ),
       domains: list(
         object(

@@ -1,0 +1,40 @@
+/** Finds out which parts of a volume the cluster still has, without reading them. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { askFiles } from '../../client/file-requests.ts'
+import type { CheckedPage } from '../../protocol/objects.ts'
+import type { VolumeStore } from '../store.ts'
+
+/** A file counts as damaged after this time, because its members may only be restarting. */
+const DOUBT_MS = 5000
+
+/** Returns the volume's keys, and the files of which some member in reach has every chunk. */
+export async function readableParts(store: VolumeStore, signal: AbortSignal): Promise<Set<string>> {
+  const { client, bucket, prefix } = store
+  const parts = new Set<string>()
+  for await (const { key } of client.listBytes(prefix, { keysOnly: true, signal }))
+    parts.add(`${Buffer.from(key)}`)
+  for await (const { key } of client.files.list(bucket, { signal })) parts.add(key)
+  const damaged = await damagedFiles(store, signal)
+  if (damaged.size === 0) return parts
+  await sleep(DOUBT_MS, null, { signal })
+  return parts.difference(damaged.intersection(await damagedFiles(store, signal)))
+}
+
+async function damagedFiles(
+  { client, bucket }: VolumeStore,
+  signal: AbortSignal,
+): Promise<Set<string>> {
+  const damaged = new Set<string>()
+  try {
+    for (let after: string | null = ''; after !== null;) {
+      const page: CheckedPage = (await askFiles(client, 'check', { bucket, after }, { signal }))
+        .head
+      for (const { key } of page.damaged) damaged.add(key)
+      after = page.next
+    }
+  } catch (error) {
+    // A node of 0.7.0 answers only an administrator.
+    if ((error as { code?: string }).code !== 'unauthorised') throw error
+  }
+  return damaged
+}

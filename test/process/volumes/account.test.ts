@@ -33,6 +33,11 @@ contained('the program has the id of the account, also after a takeover', async 
   for (const [at, machine] of machines.entries()) {
     const { host, port, target } = machine
     const container = await boot(`box${at}`)
+    // ssh refuses an included file unless root or the user owns it.
+    writeFiles(container.root, {
+      'etc/ssh/ssh_config': 'Include ssh_config.d/*.conf\n',
+      'etc/ssh/ssh_config.d/own.conf': 'Port 2222\n',
+    })
     machine.bundle(`${container.root}/opt/program.mjs`)
     const program = `node /opt/program.mjs /home/ops/data ${target}`
     machine.run = container.start(
@@ -43,6 +48,12 @@ contained('the program has the id of the account, also after a takeover', async 
   const identity = 'touch file; id -u; id -g; stat -c %u:%g file; grep CapEff /proc/self/status'
   const ordinary = `1000\n1000\n1000:1000\nCapEff:\t${'0'.repeat(16)}\n`
   assert.is(await (await primaryOf(machines)).sh(identity), ordinary)
+  const primary = await primaryOf(machines)
+  const container = containers[machines.indexOf(primary)] as Container
+  const included = await primary.sh('stat -c %u /etc/ssh/ssh_config.d/own.conf; cat /etc/ssh/ssh_config.d/own.conf')
+  assert.is(included, '1000\nPort 2222\n')
+  await container.run('user', 'echo secret > ~/.config/raft-p2p/topic')
+  assert.not.match(await primary.sh('umount ~/.config/raft-p2p; cat ~/.config/raft-p2p/topic'), 'secret')
   const former = await failOver(machines, (one) => containers[machines.indexOf(one)]?.powerOff())
   assert.is(await machines.find((one) => one !== former)?.sh(identity), ordinary)
 })

@@ -55,6 +55,9 @@ export class Restorer {
     if (checkpoint === null || last === null || (last.generation ?? 0) !== store.generation)
       return null
     const copy = await checkpoint.open(this.#folder.contents, ended)
+    await store.renewBucket(ended)
+    // A deposed primary's copy has more than the log, so no replica may take this base for its own.
+    copy.sequence++
     const log = { cut: () => copy.sequence, stored: async () => {} }
     const { base } = await writeBase({ term, copy, log }, last)
     this.#folder.checkpoint = null

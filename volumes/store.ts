@@ -193,6 +193,16 @@ export class VolumeStore {
     }
   }
 
+  /** Creates the bucket of an existing volume again, if someone has removed it. */
+  async renewBucket(signal: AbortSignal): Promise<void> {
+    try {
+      await this.client.files.list(this.bucket, { prefix: 'manifests/', signal }).next()
+    } catch (error) {
+      if ((error as CommandError).code !== 'not-found') throw error
+      await this.createBucket(signal)
+    }
+  }
+
   #reading(signal: AbortSignal): { signal: AbortSignal; consistency: 'stale' | 'linearizable' } {
     return { signal, consistency: this.#consistency }
   }

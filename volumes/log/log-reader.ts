@@ -1,4 +1,5 @@
 /** Keeps a local copy current with the cluster's log. */
+import { isDeepStrictEqual } from 'node:util'
 import { decodeBase } from '../../protocol/volume-records.ts'
 import type { LocalCopy } from '../copy/local-copy.ts'
 import { type BaseRecord, decodeEntry, Outdated, type VolumeStore } from '../store.ts'
@@ -49,7 +50,7 @@ export class LogReader {
     }
   }
 
-  /** Applies new entries as they come. Returns when the primary's key is deleted. */
+  /** Applies new entries as they come. Returns when the primary's key is deleted, or a base is news. */
   async follow(revision: number): Promise<void> {
     const store = this.#store
     const signal = this.#signal
@@ -58,7 +59,7 @@ export class LogReader {
       const key = `${Buffer.from(event.key)}`
       if (key === keys.primary && event.type !== 'put') return
       const base = key === keys.base && event.type === 'put' ? decodeBase(event.value) : null
-      if (base !== null && (base.generation ?? 0) !== store.generation) return
+      if (base !== null && this.#isNews(base)) return
       if (base !== null) this.#noteBase(base)
       if (key.startsWith(keys.log) && event.type === 'put')
         await this.#replay.apply(decodeEntry(event), (file) => store.read(file, signal))
@@ -68,6 +69,12 @@ export class LogReader {
 
   close(): void {
     this.#replay.close()
+  }
+
+  /** Whether the base says more than the log before it, as after an undo or a repair. */
+  #isNews({ generation = 0, sequence, settings }: BaseRecord): boolean {
+    const isSameLog = generation === this.#store.generation && sequence <= this.#copy.sequence
+    return !isSameLog || !isDeepStrictEqual(settings, this.base?.settings)
   }
 
   #noteBase(base: BaseRecord): void {

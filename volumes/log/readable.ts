@@ -13,6 +13,7 @@ export async function readableParts(store: VolumeStore, signal: AbortSignal): Pr
   const parts = new Set<string>()
   for await (const { key } of client.listBytes(prefix, { keysOnly: true, signal }))
     parts.add(`${Buffer.from(key)}`)
+  await store.renewBucket(signal)
   for await (const { key } of client.files.list(bucket, { signal })) parts.add(key)
   const damaged = await damagedFiles(store, signal)
   if (damaged.size === 0) return parts

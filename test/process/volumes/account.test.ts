@@ -50,10 +50,15 @@ contained('the program has the id of the account, also after a takeover', async 
   assert.is(await (await primaryOf(machines)).sh(identity), ordinary)
   const primary = await primaryOf(machines)
   const container = containers[machines.indexOf(primary)] as Container
-  const included = await primary.sh('stat -c %u /etc/ssh/ssh_config.d/own.conf; cat /etc/ssh/ssh_config.d/own.conf')
+  const included = await primary.sh(
+    'stat -c %u /etc/ssh/ssh_config.d/own.conf; cat /etc/ssh/ssh_config.d/own.conf',
+  )
   assert.is(included, '1000\nPort 2222\n')
   await container.run('user', 'echo secret > ~/.config/raft-p2p/topic')
-  assert.not.match(await primary.sh('umount ~/.config/raft-p2p; cat ~/.config/raft-p2p/topic'), 'secret')
+  assert.not.match(
+    await primary.sh('umount ~/.config/raft-p2p; cat ~/.config/raft-p2p/topic'),
+    'secret',
+  )
   const former = await failOver(machines, (one) => containers[machines.indexOf(one)]?.powerOff())
   assert.is(await machines.find((one) => one !== former)?.sh(identity), ordinary)
 })

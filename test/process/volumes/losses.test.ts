@@ -57,6 +57,10 @@ const LOSSES = {
   chunks: loseChunks,
   pack: removeFiles('packs'),
   manifest: removeFiles('manifests'),
+  async bucket(machine: Machine) {
+    await ok(machine, 'files rm vol-notes --recursive --without-point --yes')
+    await ok(machine, 'bucket remove vol-notes --yes')
+  },
   'file of the log': removeFiles('log'),
   'key of the log': async (machine: Machine) =>
     behindPrimary(machine, [['delete', `${(await logKeysOf(machine)).at(-2)}`]]),

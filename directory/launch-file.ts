@@ -14,6 +14,8 @@ export interface StoredLaunch {
   readonly launch: Launch
   /** The flags with which `start` runs the node that `join` has run. */
   readonly flags?: readonly string[] | undefined
+  /** The files and folders outside the directory that have its secrets, which `run` hides. */
+  readonly secrets?: readonly string[] | undefined
 }
 
 const isStored = objectOf({
@@ -24,6 +26,7 @@ const isStored = objectOf({
   directory: text(4096),
   launch: isLaunch,
   flags: optional(listOf(text(16_384), 256)),
+  secrets: optional(listOf(text(4096), 16)),
 })
 
 export function writeLaunch(disk: Disk, directory: string, stored: StoredLaunch): void {

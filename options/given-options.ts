@@ -1,10 +1,26 @@
 /** Loads the config file, and expands `~` in the paths among a node's options. */
+
 import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { UsageError } from '../base/command-error.ts'
 import { expandHome, INPUT_BYTES_MAX, isMissing, readTextFile } from '../base/text/read.ts'
 import { type ConfigFile, type GivenOptions, JOIN_FLAGS } from './config.ts'
 
 const PATH_FLAGS = JOIN_FLAGS.filter(({ takes }) => takes === 'FILE' || takes === 'DIR')
+
+const SECRET_FLAGS = [
+  'data',
+  'objects-dir',
+  'topic-file',
+  'default-topic-file',
+  'tls-key',
+  'config',
+]
+
+/** Returns the paths among these flags whose content gives access to the cluster or its data. */
+export function secretPathsOf(textOf: (flag: string) => string | null | undefined): string[] {
+  return SECRET_FLAGS.flatMap((flag) => textOf(flag) || []).map((path) => resolve(path))
+}
 
 /** Throws CommandError. */
 export async function loadConfigFile(path: string): Promise<ConfigFile> {

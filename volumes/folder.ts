@@ -7,7 +7,7 @@
  *   raft-p2p-volume/contents/   the contents of the files, by inode number
  *   raft-p2p-volume/checkpoint  the rest of the copy, as of its last use (log/checkpoint.ts)
  *   raft-p2p-volume/incoming/   files of the cluster that a restore is about to apply
- *   raft-p2p-volume/covers/     copies of system files, for the program (program/covers.ts)
+ *   raft-p2p-volume/covers/     what the mounts of the program need (program/covers.ts)
  *   raft-p2p-volume/originals/  what the folder had before the first run
  */
 

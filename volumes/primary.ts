@@ -8,7 +8,7 @@ import type { LocalCopy } from './copy/local-copy.ts'
 import { FileSystem } from './fuse/file-system.ts'
 import { LogWriter } from './log/log-writer.ts'
 import { type LogLimits, Upkeep } from './log/upkeep.ts'
-import type { Cover } from './program/covers.ts'
+import type { Covers } from './program/covers.ts'
 import { Program } from './program/program.ts'
 import { matcherOf } from './settings.ts'
 import type { BaseRecord } from './store.ts'
@@ -19,6 +19,8 @@ import type { Term } from './term.ts'
 const FAILURES_MAX = 3
 /** A failure after this time counts as the first one. */
 const STEADY_MS = 30_000
+/** A program that does not handle SIGTERM ends with 143. */
+const STOPPED_CODES = [0, 143]
 const RESTART_MS = 500
 /** How long a stop waits for the cluster to take the last changes. */
 const LAST_CHANGES_MS_MAX = 30_000
@@ -33,7 +35,7 @@ export interface PrimaryParts {
   readonly targets: readonly number[]
   readonly settings: VolumeSettings
   /** Returns what the program must not see of this machine, at each of its starts. */
-  readonly covers: () => Promise<readonly Cover[]>
+  readonly covers: () => Promise<Covers>
   /** The time from SIGTERM to SIGKILL. */
   readonly stopMs: number
   readonly limits: LogLimits
@@ -46,7 +48,7 @@ export interface PrimaryParts {
 
 /**
  * `finished` means that the program has ended with exit code 0, or was stopped, and that all of its
- * changes are stored. So they are after `cut short`, but the stop has needed a kill. After
+ * changes are stored. So they are after `cut short`, but the program has not stopped well. After
  * `deposed` some may not be, but no answer has depended on those.
  */
 export type TermEnd = 'finished' | 'cut short' | 'failing' | 'deposed'
@@ -61,7 +63,7 @@ export class Primary {
   /** Set while the program is to get new connections. */
   targets: OwnTargets | null = null
   #program: Program | null = null
-  #wasKilled = false
+  #isCutShort = false
   readonly #parts: PrimaryParts
   readonly #log: LogWriter
   readonly #upkeep: Upkeep
@@ -99,11 +101,6 @@ export class Primary {
           .then(() => upkeep.repair)
           .then(() => term.lease.opened()),
     }
-  }
-
-  /** The last base that this primary knows of. */
-  get base(): BaseRecord {
-    return this.#upkeep.base
   }
 
   /** Passes a signal to the program's main process. */
@@ -161,7 +158,7 @@ export class Primary {
       noteFailure(problem ?? `it ${how}`)
       return 'failing'
     }
-    return this.#wasKilled ? 'cut short' : 'finished'
+    return this.#isCutShort ? 'cut short' : 'finished'
   }
 
   async #runOnce(): Promise<number | null> {
@@ -181,8 +178,9 @@ export class Primary {
     this.#program = program
     this.targets = new OwnTargets(program.processes, say)
     const timers = [setTimeout(() => this.#parts.noteFailure(null), STEADY_MS)]
+    let isKilled = false
     const kill = (): void => {
-      this.#wasKilled = true
+      isKilled = true
       say(`the program has not stopped within ${durationText(stopMs)}, and is killed`)
       program.kill()
     }
@@ -195,7 +193,11 @@ export class Primary {
       onAbort(this.term.ended, () => program.kill()),
     ]
     try {
-      return await program.ended
+      const code = await program.ended
+      const hasFailed = stop.aborted && code !== null && !STOPPED_CODES.includes(code)
+      if (hasFailed) say(`the program has ended with exit code ${code} while it stopped`)
+      this.#isCutShort = isKilled || hasFailed
+      return code
     } finally {
       this.#program = this.targets = null
       for (const timer of timers) clearTimeout(timer)

@@ -8,42 +8,53 @@ import { writeBase } from './log/base-writer.ts'
 import { Checkpoint, encodeCheckpoint } from './log/checkpoint.ts'
 import { Incoming } from './log/incoming.ts'
 import { restore } from './log/restore.ts'
-import type { BaseRecord, VolumeStore } from './store.ts'
+import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
 import type { Term } from './term.ts'
 
 export class Restorer {
   /** After `restore`, it has the files of the log. */
   readonly incoming: Incoming
+  readonly #store: VolumeStore
   readonly #folder: VolumeFolder
+  readonly #clusterId: string
 
-  constructor(store: VolumeStore, folder: VolumeFolder) {
+  constructor(store: VolumeStore, folder: VolumeFolder, clusterId: string) {
     this.incoming = new Incoming(store, folder.incoming)
+    this.#store = store
     this.#folder = folder
+    this.#clusterId = clusterId
   }
 
   restore(base: BaseRecord, signal: AbortSignal): Promise<LocalCopy> {
     const folder = this.#folder
     const { contents } = folder
     const beforeChanges = async (packs: readonly string[]): Promise<void> => {
-      if (!contents.isEmpty || folder.checkpoint !== null)
-        await this.incoming.fetch(base, packs, signal)
+      const checkpoint = await this.#checkpoint()
+      if (contents.isEmpty && checkpoint === null) return
+      const log = await this.#store.at(base.generation).log(signal)
+      if (checkpoint?.exceeds(base, log, this.#clusterId))
+        throw new Outdated('the log lacks its last batches')
+      await this.incoming.fetch(base, log, packs, signal)
       folder.checkpoint = null
     }
     contents.close()
     return restore({ store: this.incoming, contents, signal, beforeChanges }, base)
   }
 
-  /** Call it when the copy is no longer in use. `base` is the last one that it knew of. */
-  async save(copy: LocalCopy, base: BaseRecord): Promise<void> {
-    this.#folder.checkpoint = await encodeCheckpoint(copy, base)
+  /** Call it when the copy is no longer in use. `term` is given if it was the primary. */
+  async save(copy: LocalCopy, base: BaseRecord, term?: number): Promise<void> {
+    this.#folder.checkpoint = await encodeCheckpoint(copy, {
+      clusterId: this.#clusterId,
+      base,
+      term,
+    })
   }
 
   /** Returns the saved checkpoint, if it has all changes that the cluster has stored. */
   async currentCheckpoint(store: VolumeStore, signal: AbortSignal): Promise<Checkpoint | null> {
-    const bytes = this.#folder.checkpoint
-    const base = bytes && (await store.base(signal))
-    if (bytes === null || base === null) return null
-    const checkpoint = await Checkpoint.decode(bytes)
+    const checkpoint = await this.#checkpoint()
+    const base = checkpoint && (await store.base(signal))
+    if (checkpoint === null || base === null) return null
     return checkpoint.covers(base, await store.at(base.generation).log(signal)) ? checkpoint : null
   }
 
@@ -63,5 +74,11 @@ export class Restorer {
     this.#folder.checkpoint = null
     await this.incoming.clear()
     return { copy, base }
+  }
+
+  /** A damaged checkpoint counts as none, because the cluster may well have the whole volume. */
+  async #checkpoint(): Promise<Checkpoint | null> {
+    const bytes = this.#folder.checkpoint
+    return bytes && Checkpoint.decode(bytes).catch(() => null)
   }
 }

@@ -39,6 +39,8 @@ export interface LogFile {
   readonly bytes: number
   /** The size of the changes before compression. */
   readonly rawBytes: number
+  /** The number of its first batch, which 0.7.0 does not store. */
+  readonly first?: number | undefined
 }
 
 /** A key of the log. It holds batches, or names a file with them. `sequence` is of the last one. */
@@ -212,16 +214,16 @@ export function decodeEntry(item: KvItem): LogEntry {
   const sequence = Number(`${Buffer.from(item.key.subarray(-SEQUENCE_DIGITS))}`)
   const rest = Buffer.from(item.value.subarray(1))
   if (item.value[0] === INLINE) return { sequence, batches: rest }
-  const { file, bytes, rawBytes } = JSON.parse(`${rest}`)
-  return { sequence, file, bytes, rawBytes }
+  const { file, bytes, rawBytes, first } = JSON.parse(`${rest}`)
+  return { sequence, file, bytes, rawBytes, ...(first && { first }) }
 }
 
 export function encodeEntry(entry: LogEntry): Buffer {
   if ('batches' in entry) return Buffer.concat([Uint8Array.of(INLINE), entry.batches])
-  const { file, bytes, rawBytes } = entry
+  const { file, bytes, rawBytes, first } = entry
   return Buffer.concat([
     Uint8Array.of(IN_FILE),
-    Buffer.from(JSON.stringify({ file, bytes, rawBytes })),
+    Buffer.from(JSON.stringify({ file, bytes, rawBytes, first })),
   ])
 }
 

@@ -42,6 +42,7 @@ const isRotation = (error: unknown): boolean => (error as Error).message === TOK
 
 export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'> {
   readonly keepsLinks: boolean
+  readonly clusterId: string
   readonly store: VolumeStore
   readonly folder: VolumeFolder
   readonly ttlMs: number
@@ -64,12 +65,12 @@ export class Volume {
     this.#ending = linkedSignal(parts.stop)
     this.#parts = { ...parts, stop: this.#ending.signal }
     this.#runner = new Runner(parts.store, parts.ttlMs)
-    this.#restorer = new Restorer(parts.store, parts.folder)
+    this.#restorer = new Restorer(parts.store, parts.folder, parts.clusterId)
   }
 
   /**
    * Resolves after the stop, or when the program has ended with exit code 0. Rejects if changes of
-   * the program could not be stored at the stop, or if it had to be killed.
+   * the program could not be stored at the stop, or if it failed to stop.
    */
   async run(): Promise<void> {
     await this.#tryMount()
@@ -92,8 +93,8 @@ export class Volume {
       if (end === 'cut short')
         throw new CommandError(
           'timeout',
-          'the program was killed before it had stopped. The cluster has what it had written until then',
-          'Give it more time with --stop-timeout',
+          'the program may not have saved all at its stop. The cluster has what it had written',
+          'If it was killed, give it more time with --stop-timeout',
         )
       if (end === 'failing') {
         this.#say('the program keeps failing here, so another machine may take over')
@@ -221,9 +222,9 @@ export class Volume {
     }
   }
 
-  async #save(copy: LocalCopy, base: BaseRecord): Promise<void> {
+  async #save(copy: LocalCopy, base: BaseRecord, term?: number): Promise<void> {
     await this.#restorer
-      .save(copy, base)
+      .save(copy, base, term)
       .catch(({ message }) => this.#say(`the local copy has no checkpoint: ${message}`))
   }
 
@@ -316,27 +317,22 @@ export class Volume {
   }
 
   /** Ends the term. Returns null if the program was stopped for another primary. */
-  async #lead(term: Term, copy: LocalCopy, given: BaseRecord): Promise<TermEnd | null> {
+  async #lead(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd | null> {
     const { settings } = this.#parts
-    let base = given
     try {
       requireSettings(term.store.name, base, settings)
-      base = await adoptSettings(term, base, settings, copy.tree)
-      return await this.#runProgram(term, copy, base, (last) => {
-        base = last
-      })
+      return await this.#runProgram(
+        term,
+        copy,
+        await adoptSettings(term, base, settings, copy.tree),
+      )
     } finally {
       await term.lease.release()
-      await this.#save(copy, base)
+      await this.#save(copy, base, term.number)
     }
   }
 
-  async #runProgram(
-    term: Term,
-    copy: LocalCopy,
-    base: BaseRecord,
-    noteBase: (last: BaseRecord) => void,
-  ): Promise<TermEnd | null> {
+  async #runProgram(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd | null> {
     const { folder, serve, stop } = this.#parts
     const runner = this.#runner
     Object.assign(runner, { copy, problem: undefined, revision: () => Number.POSITIVE_INFINITY })
@@ -355,10 +351,10 @@ export class Volume {
     const drain = serve(primary)
     try {
       const end = await primary.run()
+      if (stop.aborted) return end
       if (term.refusal !== null) throw term.refusal
       return hasYielded && (end === 'finished' || end === 'cut short') ? null : end
     } finally {
-      noteBase(primary.base)
       ending.abort()
       await drain()
     }

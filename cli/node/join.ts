@@ -23,6 +23,7 @@ import {
   UsageError,
 } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
+import { secretPathsOf } from '../../options/given-options.ts'
 import { createLog, type Log } from '../../options/log.ts'
 import { type ParsedTopic, parseTopic } from '../../options/topic.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
@@ -196,8 +197,12 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   let taken = ''
   const launchIn = (directory: string): StoredLaunch => {
     taken = directory
-    const flags = prepared.command === 'join' ? flagsForStart(givenOf(invocation)) : undefined
-    return { launch: launchOf(directory), flags }
+    const given = givenOf(invocation)
+    const flags = prepared.command === 'join' ? flagsForStart(given) : undefined
+    const secrets = secretPathsOf((flag) =>
+      flag === 'config' ? invocation.config?.path : given.get(flag)?.text,
+    )
+    return { launch: launchOf(directory), flags, secrets }
   }
   const starting = ownMachine(options, log).then((machine) =>
     whenDiskHasSpace(log, () => startNode(options, { log, machine, whyStarting, launchIn })),

@@ -13,7 +13,7 @@ import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
 import type { Primary } from '../../volumes/primary.ts'
-import { hiding, ownSshFiles } from '../../volumes/program/covers.ts'
+import { Covers } from '../../volumes/program/covers.ts'
 import { VolumeStore } from '../../volumes/store.ts'
 import { Volume } from '../../volumes/volume.ts'
 import { CommandError, EXIT, type Invocation, type Run, UsageError } from '../command.ts'
@@ -99,7 +99,7 @@ async function runVolume(
   }: { readonly client: Client; readonly target: Target; readonly signals: RunSignals },
 ): Promise<void> {
   const { io } = invocation
-  const { electionMs = 0 } = await client.status()
+  const { electionMs = 0, clusterId } = await client.status()
   const stop = new AbortController()
   let current: Primary | undefined
   signals.stop = () => stop.abort()
@@ -119,10 +119,9 @@ async function runVolume(
       stop: stop.signal,
       limits: LOG_LIMITS,
       env: programEnv(io.env),
-      covers: async () => [
-        ...ownSshFiles(folder.covers),
-        ...hiding(await secretsOf(invocation), [folder.path, process.cwd()]),
-      ],
+      covers: async () =>
+        new Covers(await secretsOf(invocation), [folder.path, process.cwd()], folder.covers),
+      clusterId: `${clusterId}`,
       targets: mappings.map((one) => one.target),
       ttlMs: leaseMsFor(electionMs),
       serve(primary) {

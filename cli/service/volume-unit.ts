@@ -17,7 +17,7 @@ import { literal, textOf, type Unit } from './unit.ts'
 const NOT_PASSED = ['service', 'run-as', 'json', 'token', 'topic', 'topic-file', 'context']
 /** These variables describe a login or a terminal. systemd sets those that a service needs. */
 const OF_SESSION =
-  /^(_|PWD|OLDPWD|SHLVL|SHELL|USER|LOGNAME|MAIL|(COLOR)?TERM|TERM_\w+|LS_COLORS|TMUX\w*|STY|(WAYLAND_)?DISPLAY|XAUTHORITY|GPG_TTY|(SSH|SUDO|DBUS|XDG_SESSION)_\w+|XDG_(RUNTIME_DIR|SEAT|VTNR)|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|SYSTEMD_EXEC_PID|RAFT_P2P_(IN_SHELL|RUN_\w+))$/
+  /^(_|PWD|OLDPWD|SHLVL|SHELL|USER|LOGNAME|MAIL|(COLOR)?TERM|TERM_\w+|LS_COLORS|BASH_FUNC_.+|TMUX\w*|STY|(WAYLAND_)?DISPLAY|XAUTHORITY|GPG_TTY|(SSH|SUDO|DBUS|XDG_SESSION)_\w+|XDG_(RUNTIME_DIR|SEAT|VTNR)|INVOCATION_ID|JOURNAL_STREAM|NOTIFY_SOCKET|SYSTEMD_EXEC_PID|RAFT_P2P_(IN_SHELL|RUN_\w+))$/
 
 /** After the program has stopped, `run` gets this long to store its last changes. */
 const STORING_SECONDS = 60

@@ -17,23 +17,27 @@ import {
   treeOf,
 } from './manifest.ts'
 
-interface Position {
-  /** The last base that the copy knew of. */
-  readonly base: string
-  readonly sequence: number
+/** Where a copy has got its state. */
+export interface Origin {
+  /** A restored or recovered cluster has another id. */
+  readonly clusterId: string
+  /**
+   * The last base that the copy has read. If it was the primary, it has all bases of its term too.
+   */
+  readonly base: Pick<BaseRecord, 'generation' | 'file'>
+  readonly term?: number | undefined
 }
 
-/** An undo uses an earlier manifest again, so the generation counts too. */
-const nameOf = ({ generation = 0, file }: BaseRecord): string => `${generation} ${file}`
+type Position = Origin & { readonly sequence: number }
 
-export function encodeCheckpoint(copy: LocalCopy, base: BaseRecord): Promise<Buffer> {
+export function encodeCheckpoint(copy: LocalCopy, origin: Origin): Promise<Buffer> {
   const { rows, files } = capture(copy.tree)
   for (const [id, attributes] of files)
     rows.push(JSON.stringify([attributes, copy.contents.sumsOf(id)]))
   const header: Header & Position = {
+    ...origin,
     nextId: copy.tree.nextId,
     packs: [],
-    base: nameOf(base),
     sequence: copy.sequence,
   }
   return encodeManifest(header, rows)
@@ -52,8 +56,18 @@ export class Checkpoint {
 
   /** Whether the copy has all changes that the cluster has stored. */
   covers(base: BaseRecord, log: readonly LogEntry[]): boolean {
-    const { sequence } = log.at(-1) ?? base
-    return this.#manifest.base === nameOf(base) && this.#manifest.sequence >= sequence
+    const { base: own, term, sequence } = this.#manifest
+    const isKnown = base.file === own.file || base.file.startsWith(`manifests/${term}-`)
+    // An undo uses an earlier manifest again.
+    const isSameLog = (base.generation ?? 0) === (own.generation ?? 0)
+    return isKnown && isSameLog && sequence >= (log.at(-1) ?? base).sequence
+  }
+
+  /** Whether this same cluster has lost the end of the log that the copy holds. */
+  exceeds(base: BaseRecord, log: readonly LogEntry[], clusterId: string): boolean {
+    const own = this.#manifest
+    const isLonger = own.sequence > (log.at(-1) ?? base).sequence
+    return isLonger && own.clusterId === clusterId && this.covers(base, log)
   }
 
   /** Reads all local files, and rejects if one has changed. */

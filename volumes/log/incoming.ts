@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs/promises'
 import { inParallel } from '../../base/in-parallel.ts'
-import { type BaseRecord, Outdated, type VolumeStore } from '../store.ts'
+import { type BaseRecord, type LogEntry, Outdated, type VolumeStore } from '../store.ts'
 import { batchesIn } from './batches.ts'
 import { type FileSource, PARALLEL_PACKS } from './restore.ts'
 
@@ -23,8 +23,12 @@ export class Incoming implements FileSource {
   }
 
   /** Fetches the packs, and the log of the base. After a failure, the next call goes on. */
-  async fetch(base: BaseRecord, packs: readonly string[], signal: AbortSignal): Promise<void> {
-    const log = await this.#store.at(base.generation).log(signal)
+  async fetch(
+    base: BaseRecord,
+    log: readonly LogEntry[],
+    packs: readonly string[],
+    signal: AbortSignal,
+  ): Promise<void> {
     const needed = new Set([...packs, ...log.flatMap((one) => ('file' in one ? one.file : []))])
     if (this.#fetched.size === 0) await this.clear()
     for (const file of this.#fetched.keys()) if (!needed.has(file)) await this.#drop(file)

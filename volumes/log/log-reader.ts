@@ -50,7 +50,9 @@ export class LogReader {
     }
   }
 
-  /** Applies new entries as they come. Returns when the primary's key is deleted, or a base is news. */
+  /**
+   * Applies new entries as they come. Returns when the primary's key is deleted, or a base is news.
+   */
   async follow(revision: number): Promise<void> {
     const store = this.#store
     const signal = this.#signal

@@ -118,7 +118,7 @@ export class LogWriter {
     const batches = await this.#encoder.encode(sequence, changes)
     if (batches.length <= INLINE_BYTES_MAX) return { sequence, batches }
     const file = await this.#term.upload('log', batches)
-    return { sequence, file, bytes: batches.length, rawBytes: changes.length }
+    return { sequence, file, bytes: batches.length, rawBytes: changes.length, first: sequence }
   }
 
   async #commit(entry: LogEntry, rawBytes: number): Promise<void> {

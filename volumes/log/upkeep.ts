@@ -124,18 +124,25 @@ export class Upkeep implements LogKeeper {
   async run(): Promise<void> {
     const { inlineCount, inlineBytes } = this.#limits
     const { term } = this.#parts
-    // A replica may have applied a batch before its key was lost. A key has one batch, or a file.
-    for (const [at, entry] of this.#entries.entries()) {
-      const { sequence } = this.#entries[at - 1] ?? this.base
-      if ('batches' in entry && entry.sequence > sequence + 1)
-        this.noteLoss(term.store.logKey(sequence + 1))
-    }
+    this.#noteGaps()
     while (!term.ended.aborted) {
       if (this.#repair !== null || this.#isBaseDue()) await this.#renewBase()
       else if (this.#isInspectionDue) await term.persist((signal) => this.#inspect(signal))
       else if (this.#inline.count > inlineCount || this.#inline.bytes > inlineBytes)
         await this.#merge()
       else await this.#nextEntry()
+    }
+  }
+
+  /** As a replica, this machine may have applied a batch before its key was lost. */
+  #noteGaps(): void {
+    const { term, copy } = this.#parts
+    const starts = this.#entries.map((entry) =>
+      'batches' in entry ? entry.sequence : (entry.first ?? 0),
+    )
+    for (const [at, start] of [...starts, copy.sequence + 1].entries()) {
+      const { sequence } = this.#entries[at - 1] ?? this.base
+      if (start > sequence + 1) this.noteLoss(term.store.logKey(sequence + 1))
     }
   }
 
@@ -207,7 +214,13 @@ export class Upkeep implements LogKeeper {
     const { sequence } = this.#entries[start + parts.length - 1] as LogEntry
     const batches = Buffer.concat(parts)
     const file = await term.upload('log', batches)
-    const merged = { sequence, file, bytes: batches.length, rawBytes: rawBytesOf(batches) }
+    const merged = {
+      sequence,
+      file,
+      bytes: batches.length,
+      rawBytes: rawBytesOf(batches),
+      first: first.sequence,
+    }
     await term.commit([
       ['deleteRange', { from: store.logKey(first.sequence), to: store.logKey(sequence) }],
       ['put', store.logKey(sequence), encodeEntry(merged)],

@@ -20,7 +20,8 @@ export function throughShell(
   ]
   const carried = odd.map((name, at) => [carrier(at), given[name]])
   return {
-    command: ['env', '-S', words.join(' '), ...command],
+    // `env` would take a command with `=` in its path for a variable.
+    command: ['env', '-S', words.join(' '), 'setpriv', '--', ...command],
     env: { ...given, ...Object.fromEntries(carried) },
   }
 }

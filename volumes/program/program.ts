@@ -11,7 +11,7 @@ import type { Duplex } from 'node:stream'
 import { CommandError } from '../../base/command-error.ts'
 import { IS_ROOT } from '../fuse/owners.ts'
 import { Session, type SessionParts } from '../fuse/session.ts'
-import type { Cover } from './covers.ts'
+import type { Covers } from './covers.ts'
 import { throughShell } from './environment.ts'
 
 /**
@@ -82,7 +82,7 @@ export interface ProgramParts extends Omit<SessionParts, 'device'> {
   /** An absolute path without symbolic links. */
   readonly folder: string
   readonly env: NodeJS.ProcessEnv
-  readonly covers: readonly Cover[]
+  readonly covers: Covers
   readonly cwd?: string
 }
 
@@ -105,7 +105,7 @@ export class Program {
     const owner = `user_id=${process.getuid?.()},group_id=${process.getgid?.()}`
     const others = IS_ROOT ? ',allow_other' : ''
     const options = `fd=3,rootmode=40000,${owner},default_permissions,noatime,nosuid,nodev${others}`
-    const mounts = [...covers.flat(), 'fuse', options, 'raft-p2p', folder]
+    const mounts = [...covers.atStart.flat(), 'fuse', options, 'raft-p2p', folder]
     const pids = Number(readFileSync('/proc/sys/kernel/pid_max', 'utf8'))
     const setUp = [
       'sh',
@@ -133,7 +133,7 @@ export class Program {
     this.#control.on('data', (bytes) => {
       this.#reports += bytes
     })
-    this.ended = this.#run(new Session({ ...parts, device }), folder).finally(() => {
+    this.ended = this.#run(new Session({ ...parts, device }), folder, covers).finally(() => {
       this.#control.destroy()
       closeSync(device)
     })
@@ -160,14 +160,17 @@ export class Program {
     return /(\d+)\n/.exec(this.#reports)?.[1]
   }
 
-  async #run(session: Session, folder: string): Promise<number | null> {
+  async #run(session: Session, folder: string, covers: Covers): Promise<number | null> {
     const exited = new Promise<number | null>((resolve) =>
       this.#child.once('exit', resolve).on('error', () => resolve(null)),
     )
     const isMounted = await new Promise<boolean>((resolve) =>
       this.#control.once('data', () => resolve(true)).once('close', () => resolve(false)),
     )
-    if (isMounted) await this.#serve(session, folder, exited)
+    if (isMounted) {
+      using _ = covers.keepIn(Number(this.#child.pid))
+      await this.#serve(session, folder, exited)
+    }
     const code = await exited
     if (isMounted || this.#child.killed) return code
     throw new CommandError(

@@ -122,6 +122,7 @@ asRoot('an ordinary account mounts, and its program has its own id and no capabi
     return node.url().then((url) => {
       const env = {
         HOME: home,
+        RAFT_P2P_DATA_ROOT: home,
         RAFT_P2P_TOKEN: token.trim(),
         RAFT_P2P_CONNECT: url.replace('http', 'ws'),
       }

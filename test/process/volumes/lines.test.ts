@@ -213,6 +213,9 @@ mounted('a program gets its time to stop, and a kill is reported', async () => {
   assert.match(first.run.stderr, /has not stopped within 1 s, and is killed.*--stop-timeout/s)
   await first.join()
   assert.is(await first.sh('cat saved'), '13\n')
+  await first.ask('/fail-at-stop')
+  assert.is.not((await first.run.stop()).code, 0)
+  assert.match(first.run.stderr, 'exit code 3 while it stopped')
 })
 
 test.run()

@@ -62,6 +62,8 @@ const LOSSES = {
     await ok(machine, 'bucket remove vol-notes --yes')
   },
   'file of the log': removeFiles('log'),
+  'end of the log': async (machine: Machine) =>
+    behindPrimary(machine, [['delete', `${(await logKeysOf(machine)).at(-1)}`]]),
   'key of the log': async (machine: Machine) =>
     behindPrimary(machine, [['delete', `${(await logKeysOf(machine)).at(-2)}`]]),
 }
@@ -96,6 +98,19 @@ mounted('a running primary notices lost files and keys, and stores them again', 
   await first.says('the cluster has lost')
   await first.says('has the whole volume again')
   await isWholeAgain(first, second, tree)
+})
+
+mounted('a replica that takes over stores again what it has from a lost key', async () => {
+  const [first, second] = await filled()
+  await second.join()
+  await first.sh('dd if=/dev/urandom of=last bs=100k count=1 status=none')
+  const tree = await first.ask('/tree?exact')
+  await eventually('the replica', () => contentsOf(second).length === contentsOf(first).length)
+  await LOSSES['key of the log'](first)
+  await first.run.kill()
+  await second.says('has the whole volume again')
+  fs.rmSync(first.folder, { recursive: true })
+  await isWholeAgain(second, first, tree)
 })
 
 mounted('no answer leaves on top of a lost key', async () => {

@@ -25,6 +25,7 @@ const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     '/pid': () => process.pid,
     '/signals': () => signals,
     '/peer': () => request.socket.remoteAddress,
+    '/fail-at-stop': () => process.on('SIGTERM', () => process.exit(3)).pid,
     '/exit': () => process.exit(number('code')),
   }
   response.end(JSON.stringify(answers[pathname]?.()))

@@ -179,4 +179,27 @@ mounted('the program finds no secret of the cluster, and cannot uncover one', as
   assert.is(await first.sh('grep -l TOPIC_FILE /proc/[0-9]*/environ 2>/dev/null'), '')
 })
 
+mounted(
+  "the node's own files stay hidden when they are replaced, and cannot be moved",
+  async () => {
+    const [first] = (await machinesOf(1)) as [Machine]
+    const folder = join(temporaryDirectory(), 'own')
+    fs.mkdirSync(folder)
+    const config = join(folder, 'node.json')
+    fs.writeFileSync(config, '{}')
+    await first.node.stop()
+    Object.assign(first.node.options, {
+      args: [...(first.node.options.args ?? []), '--config', config],
+    })
+    first.node.restart()
+    await first.node.ready()
+    await first.join()
+    assert.is(await first.sh(`cat ${config}`), '')
+    assert.match(await first.sh(`mv ${folder} ${folder}-moved`), 'busy')
+    fs.writeFileSync(`${config}.new`, '{ }')
+    fs.renameSync(`${config}.new`, config)
+    await eventually('the new cover', async () => (await first.sh(`cat ${config}`)) === '')
+  },
+)
+
 test.run()

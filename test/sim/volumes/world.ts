@@ -153,7 +153,9 @@ export class VolumeWorld {
     const history = { states: [state], stored: 0, inherited: 0 }
     // A machine that was deposed before it began must not be able to store any change.
     if (isDeposed) return history
-    const checkpoint = await Checkpoint.decode(await encodeCheckpoint(copy, base))
+    const checkpoint = await Checkpoint.decode(
+      await encodeCheckpoint(copy, { clusterId: 'sim', base }),
+    )
     const reopened = await checkpoint.open(new Contents(copy.contents.folder), NEVER)
     assert.is(stateOf(reopened), state, 'a checkpoint must give the same state')
     reopened.contents.close()

@@ -1,6 +1,8 @@
 /** The files that `run --service` writes. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { programEnv } from '../../../cli/run/namespace.ts'
 import { programOf, type Unit, unitIn } from '../../../cli/service/unit.ts'
 import {
   environmentOf,
@@ -37,7 +39,7 @@ test('the unit is ordered after the node, but does not depend on it', () => {
 })
 
 test('only `run` is signalled, and the program gets no limits of the node', () => {
-  for (const line of ['KillMode=mixed', 'Restart=always', 'TimeoutStopSec=60', 'UMask=0027'])
+  for (const line of ['KillMode=mixed', 'Restart=always', 'TimeoutStopSec=150', 'UMask=0027'])
     assert.match(textOf(UNIT), `\n${line}\n`)
   assert.not.match(textOf(UNIT), /MALLOC|NoNewPrivileges/)
 })
@@ -59,6 +61,12 @@ test("the environment has the line's token, and nothing of the login", () => {
   assert.is(environmentOf(wanted({ token: 'own' }, env)).RAFT_P2P_TOKEN, 'own')
   assert.equal(environmentOf(wanted({ context: 'home' }, env)), { PATH: '/a' })
   assert.is(environmentText({ B: '"$`\\\n%', A: '' }), 'A=""\nB="\\"\\$\\`\\\\\n%"\n')
+})
+
+test('a variable whose name systemd refuses still reaches the program', () => {
+  const env = environmentOf(wanted({}, { 'spring.datasource.url': 'a "b"' }))
+  assert.equal(Object.keys(env), ['RAFT_P2P_RUN_VARIABLES'])
+  assert.equal(programEnv(env), { 'spring.datasource.url': 'a "b"' })
 })
 
 test.run()

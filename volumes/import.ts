@@ -50,7 +50,7 @@ export async function importFiles(
     const outside = found.isSymbolicLink() && !staysLocal ? targetOutside(root, path) : null
     if (outside !== null)
       (keepsLinks || OF_THE_SYSTEM.test(outside) ? leftOut.links : refused).push(
-        `${shown} -> ${outside}`,
+        `${shown} -> ${fs.readlinkSync(path)}`,
       )
     const identity = `${found.dev} ${found.ino} ${staysLocal}`
     const known = linked.get(identity)

@@ -81,6 +81,6 @@ function refusal(name: string, own: VolumeSettings, message: string): CommandErr
   return new CommandError(
     'unsafe',
     message,
-    advice`Use the same flags on every machine. To give the volume those of this line: ${command}`,
+    advice`Start \`run\` with the flags of the volume, as on every machine. Or, to change them to those of this line: ${command}`,
   )
 }

@@ -342,7 +342,9 @@ export class Volume {
     void untilAskedToYield(term.store, runner.id, ending.signal).then(() => {
       if (ending.signal.aborted) return
       hasYielded = true
-      this.#say('a command takes the volume from this machine, so the program is stopped')
+      this.#say(
+        'a command takes the volume from this machine, to move, undo or change it, so the program is stopped',
+      )
       ending.abort()
     })
     const noteFailure = (text: string | null): void => runner.noteFailure(text)

@@ -105,6 +105,9 @@ export const set: Run = (invocation) => {
       const what = [
         `This gives the volume ${name} ${settingsText(settings)}${before ? `, in place of ${settingsText(before)}` : ''}.`,
         'Its program is stopped, and each `run` with other flags ends.',
+        ...(before?.local.length
+          ? ['The files that --local has matched so far are deleted, as at a takeover.']
+          : []),
         ...(settings.local.some((one) => !before?.local.includes(one))
           ? ['A file that --local matches leaves the cluster when the program replaces it.']
           : []),

@@ -37,7 +37,7 @@ echo >&4
 read -r _ <&4
 _stopping=false
 trap _stopping=true USR1
-(while read -r _line <&4 && [ "$_line" ]; do kill $_line; done; kill -USR1 1; kill -TERM -1) 2>/dev/null &
+(while read -r _line <&4 || exit; [ "$_line" ]; do kill $_line; done; kill -USR1 1; kill -TERM -1) 2>/dev/null &
 cd "$PWD" || exit
 (read -r _pid _ </proc/self/stat; echo $_pid >&4; exec "$@" 4<&-)
 _code=$?

@@ -144,8 +144,9 @@ export class Membership {
    * that of the owner of the index of alarms.
    */
   expiryMsOf(key: string): number {
-    if (this.unlisted.includes(key)) return Date.now() + GLANCE_MS
-    return this.#isStopping ? Date.now() + TRUST_MS : Number.MAX_SAFE_INTEGER
+    const isUnlisted = this.unlisted.includes(key)
+    if (!isUnlisted && !this.#isStopping) return Number.MAX_SAFE_INTEGER
+    return Date.now() + (isUnlisted ? GLANCE_MS : TRUST_MS)
   }
 
   isCurrent(key: string, etag: string): Promise<boolean> {

@@ -122,7 +122,7 @@ mounted(
     createServer().listen(join(first.folder, 'socket')).unref()
     assert.match(
       await refusal(first),
-      /behind absent -> \S+unmounted, uploads -> \S+\. No volume.*--keep-links/s,
+      /behind absent -> \.\.\/unmounted, uploads -> \S+\. No volume.*--keep-links/s,
     )
     await first.join(['--keep-links', '--local', 'cache/'])
     assert.match(

@@ -182,14 +182,18 @@ function checkAnswers(): void {
 /** Waits until all programs have answered a new write through every machine. */
 async function recovered(): Promise<void> {
   const before = callers.map(({ highest }) => highest)
+  const silent = () =>
+    callers.flatMap(({ kind, written }, at) =>
+      sites
+        .filter((site) => (written.get(site) ?? 0) <= (before[at] as number))
+        .map(({ name }) => `${kind} at ${name}`),
+    )
   await eventually(
-    'a write through every port',
+    () => `a write of ${silent().join(', ')}`,
     () => {
       checkAnswers()
       for (const one of sites.flatMap(processesOf)) assert.is(one.exit, null, one.tail())
-      return callers.every(({ written }, at) =>
-        sites.every((site) => (written.get(site) ?? 0) > (before[at] as number)),
-      )
+      return silent().length === 0
     },
     RECOVERY_MS,
   )

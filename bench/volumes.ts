@@ -1,7 +1,8 @@
 /**
  * A SQLite program under `raft-p2p run` on three nodes, in turns with the same program on a local
- * disk. `npx tsx bench/volumes.ts [files]` after `npm run build`. It needs
- * /dev/fuse. By default the last part writes 100,000 files, and needs 12 GB of disk.
+ * disk. `npx tsx bench/volumes.ts [files] [cluster|local]` after `npm run build`. It needs
+ * /dev/fuse. By default the last part writes 100,000 files, and needs 12 GB of disk. The second
+ * argument is that of `--fsync`.
  */
 import { randomBytes } from 'node:crypto'
 import { get } from 'node:http'
@@ -23,6 +24,7 @@ import { memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
 const FILES = Number(process.argv[2] ?? 100_000)
+const FSYNC = ['--fsync', process.argv[3] ?? 'cluster']
 const PROGRAM = join(ROOT, 'bench/volume-program.mjs')
 const LARGE_MB = 200
 const ROWS = 100
@@ -63,7 +65,8 @@ async function takeover(name: string): Promise<void> {
 
 const machines = await machinesOf(3)
 try {
-  for (const one of machines) Object.assign(one, { program: PROGRAM }).start()
+  for (const one of machines)
+    Object.assign(one, { program: PROGRAM }).start(['--data', `${one.node.options.data}`, ...FSYNC])
   const plain = { host: '127.0.0.1', port: await freePort() }
   new Running({ command: [process.execPath, PROGRAM, temporaryDirectory(), `${plain.port}`] })
   await callMs(await primaryOf(machines), '/grow/10')
@@ -84,10 +87,16 @@ try {
       print(`${path.slice(1)} request, ms, against a local disk`, ...times.map(median))
     }
     const sizes: number[] = []
+    let after = ''
     for (let row = 0; row < ROWS; row++) {
       await callMs(primary, '/write')
+      // Each sync makes a batch of its own.
       let size = 0
-      for await (const { value } of admin.listBytes('volumes/notes/log/')) size = value.length
+      for await (const { key, value } of admin.listBytes('volumes/notes/log/')) {
+        if (`${Buffer.from(key)}` <= after) continue
+        after = `${Buffer.from(key)}`
+        size += value.length
+      }
       sizes.push(size)
     }
     print('bytes in the log for a row of 200 bytes', median(sizes))

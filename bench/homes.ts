@@ -31,7 +31,7 @@ import {
   WANDERING,
   WITH_APPS,
 } from '../test/process/homes/three-homes.ts'
-import { machineAt, primaryOf } from '../test/process/volumes/lab.ts'
+import { type Machine, machineAt, primaryOf } from '../test/process/volumes/lab.ts'
 import { agreed, eventually, leaderOf, ROOT } from '../test/support/process/harness.ts'
 import { median, percentile } from './figures.ts'
 import { ownSide, peerSide, type Side } from './homes/sides.ts'
@@ -181,8 +181,9 @@ async function app(town: Town): Promise<void> {
 async function volume(town: Town): Promise<void> {
   const homes = await moveIn(town)
   const machines = await Promise.all(homes.map(({ host, node }) => machineAt(host, node)))
+  const localSyncs = ({ node }: Machine) => ['--data', `${node.options.data}`, '--fsync', 'local']
   for (const one of machines)
-    Object.assign(one, { program: `${ROOT}/bench/volume-program.mjs` }).start()
+    Object.assign(one, { program: `${ROOT}/bench/volume-program.mjs` }).start(localSyncs(one))
   await town.lines.set(HOMES, FAST)
   await (await primaryOf(machines)).ask('/grow/200', 600_000)
   await sleep(20_000)
@@ -193,7 +194,7 @@ async function volume(town: Town): Promise<void> {
     const replica = others[0] as typeof primary
     await Promise.all(others.map(({ run }) => run.stop()))
     await primaryOf(machines)
-    for (const one of others) one.start()
+    for (const one of others) one.start(localSyncs(one))
     await primaryOf(machines)
     const isLeader = (await leaderOf(homes.map(({ node }) => node))) === primary.node
     const write = () => medianMs(() => primary.ask('/write'), 100)

@@ -501,7 +501,7 @@ export class Client implements OperationMethods {
    *     })
    *
    * All changes share one revision. `get` and `list` see the state before the transaction. No key
-   * may be written twice. An unknown field that looks like a condition or a list of steps is a
+   * may be written twice. An unknown field is a
    * TypeError.
    */
   async txn<const Do extends readonly Step[], const Else extends readonly Step[] = readonly []>(
@@ -755,11 +755,11 @@ export class Client implements OperationMethods {
    *
    *     for await (const { type, key, value, revision } of db.watch('settings/', { initial: true })) { ... }
    *
-   * The watch starts with the first iteration, and resumes by itself after lost connections and
-   * changes of leader. The changes of a transaction are consecutive and share one revision. Fails
-   * with `compacted` when the history has dropped changes that it has not seen, and with
-   * `no-leader` when the only node that this client reaches is cut off from a cluster that goes on
-   * without it.
+   * The watch sees all that this client writes after the call, and resumes by itself after lost
+   * connections and changes of leader. The changes of a transaction are consecutive and share one
+   * revision. Fails with `compacted` when the history has dropped changes that it has not seen, and
+   * with `no-leader` when the only node that this client reaches is cut off from a cluster that
+   * goes on without it.
    */
   watch(target: WatchTarget, options: WatchOptions = {}): AsyncGenerator<WatchEvent, never> {
     checkMethod('watch', options)

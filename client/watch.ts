@@ -107,29 +107,41 @@ const BLANK_EVENT: Readonly<Record<keyof WatchEvent, null>> = {
 }
 
 /**
- * Starts a watch. Without `from` it first reads the current revision, and the values for `initial`;
- * these reads can fail at the client's timeout. After that, only a permanent error ends it, such as
- * `compacted`, `aborted` or `unauthorised`; or `no-leader`, when the only node that the client
- * reaches is cut off from a working majority.
+ * Starts a watch. Without `from` it reads the current revision at once, and the values for
+ * `initial` at the first iteration. These reads can fail at the client's timeout. After that, only
+ * a permanent error ends it, such as `compacted`, `aborted` or `unauthorised`; or `no-leader`, when
+ * the only node that the client reaches is cut off from a working majority.
  */
 export function watchKeys(
   dispatcher: Dispatcher,
   target: WatchTarget,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent, never, undefined> {
+  const opening = openSource(dispatcher, target, options)
+  // A failure reaches the caller at the first iteration, if there is one.
+  opening.catch(() => {})
   return pullLoop(async (consumer) => {
-    const { from = 0, initial = false, previous = false, signal } = options
-    const start = positionOf(from)
-    if (initial && start.from > 0)
-      throw new TypeError('a watch may have `initial` or `from`, but not both')
-    const isKey = typeof target === 'object' && 'key' in target
-    const bytes = new Uint8Array(toBytes(isKey ? target.key : target))
-    const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
-    await source.begin(start)
+    const { initial = false } = options
+    const source = await opening
     options.onStart?.()
     const items = initial ? await source.present() : []
     return new Events(items, source.start, source.subscribe(consumer), options.onIdle)
   })
+}
+
+async function openSource(
+  dispatcher: Dispatcher,
+  target: WatchTarget,
+  { from = 0, initial = false, previous = false, signal }: WatchOptions,
+): Promise<Source> {
+  const start = positionOf(from)
+  if (initial && start.from > 0)
+    throw new TypeError('a watch may have `initial` or `from`, but not both')
+  const isKey = typeof target === 'object' && 'key' in target
+  const bytes = new Uint8Array(toBytes(isKey ? target.key : target))
+  const source = new Source(dispatcher, { target: bytes, isKey, hasPrevious: previous }, signal)
+  await source.begin(start)
+  return source
 }
 
 /**
@@ -244,7 +256,12 @@ class Source {
   }
 
   async begin({ from, skip }: WatchPosition): Promise<void> {
-    this.#position = positionAt({ from: from > 0 ? from : await this.#nextRevision(), skip })
+    const request = { type: 'watch', cursor: this.#cursor } as const
+    const read = ({ body }: CallResult): number => decodeChanges(body).from
+    // A write that overtook this read would lie before the watch's start.
+    const first =
+      from || (await this.#dispatcher.callBeforeWrites(request, { signal: this.#signal }, read))
+    this.#position = positionAt({ from: first, skip })
   }
 
   subscribe(consumer: Consumer): Subscriber {

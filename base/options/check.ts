@@ -1,7 +1,7 @@
 /**
- * Checks the options that a program passes to the library. An unknown name gets one warning, so
- * that working programs keep working. So does a value of the wrong type that the library can still
- * interpret. Any other wrong value is a TypeError.
+ * Checks the options that a program passes to the library. A call that changes something refuses
+ * an unknown name, which may be meant as its condition. Any other warns once. So does a value of
+ * the wrong type that the library can still interpret. Any other wrong value is a TypeError.
  */
 import { nearestName } from './nearest.ts'
 import { warn } from './warn.ts'
@@ -66,24 +66,15 @@ export function oneOf(...words: readonly string[]): Kind {
 }
 
 /**
- * Programs often pass an object that the library returned back to it as options. Each row lists the
- * fields of one such object: a lease, a held lock, a leadership, a tick of a schedule, the result
- * of a write, an item or an event. An object that has all fields of a row gets no warning about
- * those fields.
+ * Programs pass an object that the library returned back to it as options, for its lease or its
+ * signal. Each row lists the fields of one: a lease, a held lock, a leadership, a tick of a
+ * schedule, an item or an event. An object that has all fields of a row may have them anywhere.
  */
 const HANDED_OUT: readonly (readonly string[])[] = [
-  ['lease'],
   ['lease', 'ttlMs', 'remainingMs', 'keys'],
   ['token', 'signal', 'proof', 'lease'],
   ['token', 'signal', 'proof', 'lease', 'resign'],
-  ['token', 'value'],
   ['at', 'previous', 'token'],
-  ['revision'],
-  ['revision', 'value'],
-  ['revision', 'deleted'],
-  ['revision', 'succeeded'],
-  ['revision', 'succeeded', 'results'],
-  ['items', 'more'],
   ['key', 'value', 'revision', 'createRevision', 'version', 'lease', 'mediaType'],
   ['revision', 'type', 'previous', 'isInitial', 'cursor'],
 ]
@@ -100,7 +91,7 @@ const warned = new Set<string>()
  * undefined or null count as absent.
  */
 export function checkOptions(where: string, options: unknown, rules: AnyRules): void {
-  if (typeof options === 'object') inspect(where, options ?? {}, rules, null)
+  if (typeof options === 'object') inspect(where, options ?? {}, rules, false)
   else if (options !== undefined) {
     warnOnce(where, `ignores ${shown(options)} as its options, which must be an object`)
   }
@@ -114,33 +105,14 @@ export function warnOnce(where: string, mistake: string): void {
   if (isNew(where, '')) warn(`${where} ${mistake}`)
 }
 
-/**
- * Decides whether an unknown field is a TypeError instead of a warning, because ignoring it could
- * lose data.
- */
-export type IsRefused = (name: string, value: unknown) => boolean
-
-/**
- * As `checkOptions`, but throws TypeError for a non-object, and for an unknown field for which
- * `isRefused` holds (by default, every one).
- */
-export function checkFields(
-  where: string,
-  fields: unknown,
-  rules: AnyRules,
-  isRefused: IsRefused = always,
-): void {
-  if (typeof fields === 'object') inspect(where, fields ?? {}, rules, isRefused)
+/** As `checkOptions`, but throws TypeError for a non-object, and for an unknown name. */
+export function checkFields(where: string, fields: unknown, rules: AnyRules): void {
+  if (typeof fields === 'object') inspect(where, fields ?? {}, rules, true)
   else if (fields !== undefined)
     throw new TypeError(`${where} takes an object, not ${shown(fields)}`)
 }
 
-function inspect(
-  where: string,
-  options: object,
-  rules: AnyRules,
-  isRefused: IsRefused | null,
-): void {
+function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
   if ('lease' in options && 'lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name]
@@ -150,13 +122,12 @@ function inspect(
     // Unknown inherited properties are skipped, such as `abort` when an AbortController is passed
     // as options.
     if (kind === undefined && !Object.hasOwn(options, name)) continue
-    const isTolerated =
-      kind === undefined ? !isRefused?.(name, value) : kind.tolerates?.(value) === true
+    const isTolerated = kind === undefined ? !isStrict : kind.tolerates?.(value) === true
     if ((kind === undefined || isTolerated) && isHandedOut(options, name)) continue
     if (isTolerated && !isNew(where, name)) continue
     const mistake =
       kind === undefined
-        ? `${where} has no ${isRefused ? 'field' : 'option'} "${name}"${hint(name, rules)}`
+        ? `${where} has no option "${name}"${hint(name, rules)}`
         : `"${name}" of ${where} takes ${kind.wanted}, not ${shown(value)}`
     if (!isTolerated) throw new TypeError(mistake)
     warn(mistake)

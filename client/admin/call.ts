@@ -1,5 +1,5 @@
 /** Sends any operation of the table in protocol/admin/, with the types of its row. */
-import { checkOptions } from '../../base/options/check.ts'
+import { checkFields } from '../../base/options/check.ts'
 import { badRequest, parseArguments, withDefaults } from '../../protocol/admin/arguments.ts'
 import type { Plan } from '../../protocol/admin/row.ts'
 import {
@@ -77,10 +77,10 @@ export async function administer<Name extends PublicName, IsDry extends boolean 
   args?: ArgumentsOf<Name> & { readonly dryRun?: IsDry },
   options: CallOptions = {},
 ): Promise<IsDry extends true ? DryRunOf<Name> : ResultOf<Name>> {
-  // `checkOptions` only warns of an unknown option, and the operation would then run.
+  // `checkFields` only warns of an unknown option, and the operation would then run.
   if ('dryRun' in Object(options))
     throw badRequest('"dryRun" must be among the arguments, but is among the options')
-  checkOptions('administer', options, CALL)
+  checkFields('administer', options, CALL)
   if (!PUBLIC_NAMES.includes(name))
     throw badRequest(
       `the operation must be one of ${PUBLIC_NAMES.join(', ')}, but is ${JSON.stringify(name)}`,

@@ -4,7 +4,7 @@
  * that may have been applied.
  */
 
-import { checkOptions, FLAG, lenient, MS, NUMBER, type Rules } from '../../base/options/check.ts'
+import { checkFields, FLAG, lenient, MS, NUMBER, type Rules } from '../../base/options/check.ts'
 import type { ArgumentsOf, OperationName } from '../../protocol/admin/table.ts'
 import type { ChangeResult } from '../../protocol/status.ts'
 import type { CallOptions } from '../connection/call.ts'
@@ -74,7 +74,7 @@ export async function addMember(
   id: MemberReference,
   options: ChangeOptions = {},
 ): Promise<ChangeResult> {
-  checkOptions('addMember', options, CHANGE)
+  checkFields('addMember', options, CHANGE)
   return change(client, 'members.add', { id: String(id) }, options)
 }
 
@@ -87,7 +87,7 @@ export async function removeMember(
   id: MemberReference,
   options: RemovalOptions & { readonly revoke?: boolean | undefined } = {},
 ): Promise<ChangeResult> {
-  checkOptions('removeMember', options, REMOVE)
+  checkFields('removeMember', options, REMOVE)
   const wanted = { id: String(id), revoke: options.revoke || undefined }
   return change(client, 'members.remove', wanted, options)
 }
@@ -98,7 +98,7 @@ export async function promoteMember(
   id: MemberReference,
   options: ChangeOptions = {},
 ): Promise<ChangeResult> {
-  checkOptions('promoteMember', options, CHANGE)
+  checkFields('promoteMember', options, CHANGE)
   return change(client, 'members.promote', { id: String(id) }, options)
 }
 
@@ -111,7 +111,7 @@ export async function markMemberAway(
   id: MemberReference,
   options: ChangeOptions & { readonly off?: boolean | undefined } = {},
 ): Promise<ChangeResult> {
-  checkOptions('markMemberAway', options, AWAY)
+  checkFields('markMemberAway', options, AWAY)
   return change(client, 'members.away', { id: String(id), off: options.off || undefined }, options)
 }
 
@@ -125,7 +125,7 @@ export async function replaceMember(
   standBy: MemberReference | null,
   options: RemovalOptions = {},
 ): Promise<ChangeResult> {
-  checkOptions('replaceMember', options, REMOVAL)
+  checkFields('replaceMember', options, REMOVAL)
   const wanted = { id: String(id), with: standBy === null ? undefined : String(standBy) }
   return change(client, 'members.replace', wanted, options)
 }
@@ -139,7 +139,7 @@ export async function transferLeadership(
   to: MemberReference | null = null,
   options: CallOptions = {},
 ): Promise<Partial<ChangeResult>> {
-  checkOptions('transferLeadership', options, CALL)
+  checkFields('transferLeadership', options, CALL)
   return change(client, 'leader.transfer', to === null ? {} : { to: String(to) }, options)
 }
 
@@ -152,7 +152,7 @@ export async function leaveCluster(
   client: AdminClient,
   options: CallOptions = {},
 ): Promise<unknown> {
-  checkOptions('leaveCluster', options, CALL)
+  checkFields('leaveCluster', options, CALL)
   return callAdmin(client, 'leave', {}, options)
 }
 
@@ -161,7 +161,7 @@ export async function getConfig(
   client: AdminClient,
   options: CallOptions = {},
 ): Promise<ClusterConfig> {
-  checkOptions('getConfig', options, CALL)
+  checkFields('getConfig', options, CALL)
   return callAdmin(client, 'config.get', {}, options)
 }
 
@@ -174,7 +174,7 @@ export async function setConfig(
   settings: Readonly<Record<string, SettingValue>>,
   options: ChangeOptions = {},
 ): Promise<ChangeResult> {
-  checkOptions('setConfig', options, CHANGE)
+  checkFields('setConfig', options, CHANGE)
   return change(client, 'config.set', { settings }, options)
 }
 
@@ -200,7 +200,7 @@ export async function rotateTokens(
     readonly graceMs?: number | undefined
   } = {},
 ): Promise<void> {
-  checkOptions('rotateTokens', options, ROTATE)
+  checkFields('rotateTokens', options, ROTATE)
   const { revoke = false, graceMs } = options
   await callAdmin(client, 'token.rotate', { revoke, graceMs }, options)
 }
@@ -217,7 +217,7 @@ export async function makeInvitation(
     readonly validMs?: number | undefined
   } = {},
 ): Promise<{ readonly clusterId: string | null; readonly key: string | null }> {
-  checkOptions('makeInvitation', options, INVITE)
+  checkFields('makeInvitation', options, INVITE)
   const { once = false, validMs } = options
   return callAdmin(client, 'invite', { once, validMs }, options)
 }

@@ -109,6 +109,8 @@ export class Dispatcher implements ConnectorEvents {
     AbortSignal,
     { readonly calls: Set<ClientCall>; readonly stop: () => void }
   >()
+  /** The orders of the open calls for which later writes wait, the earliest first. */
+  readonly #barriers = new Set<number>()
   readonly #sendWindow = new RequestWindow()
   /** The latency of the last successful write or query, from sending to its answer. */
   #answerMs = 0
@@ -199,6 +201,20 @@ export class Dispatcher implements ConnectorEvents {
         else this.#others.push(call)
         this.flushSoon()
       }
+    })
+  }
+
+  /** Like `call`, but no later write is sent before this call has settled. */
+  callBeforeWrites<T>(
+    request: CallRequest,
+    options: CleanUpOptions,
+    read: (result: CallResult) => T,
+  ): Promise<T> {
+    const order = this.#nextOrder
+    this.#barriers.add(order)
+    return this.call(request, options, read).finally(() => {
+      this.#barriers.delete(order)
+      this.flushSoon()
     })
   }
 
@@ -520,6 +536,8 @@ export class Dispatcher implements ConnectorEvents {
 
   #maySend(write: ClientCall, nowMs: number): boolean {
     if (write.session !== null) return true
+    if (this.#barriers.size > 0 && write.order > Number(this.#barriers.values().next().value))
+      return false
     if (this.#session?.isStale(nowMs) === true) this.#session = null
     if (this.#session === null) {
       this.#openSession()

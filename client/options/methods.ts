@@ -4,6 +4,7 @@
  */
 import {
   ANY,
+  checkFields,
   checkOptions,
   FLAG,
   FUNCTION,
@@ -99,6 +100,13 @@ export const CONNECT = {
 
 export type Method = keyof typeof METHODS
 
+/** These change nothing, so an option that they do not know can do no lasting harm. */
+const READS: ReadonlySet<Method> = new Set<Method>([
+  ...(['leases', 'elected', 'queues', 'get', 'getBytes', 'getItem', 'ttl', 'list'] as const),
+  ...(['listBytes', 'watch', 'query', 'ask', 'status', 'snapshot'] as const),
+])
+
 export function checkMethod(method: Method, options: unknown): void {
-  checkOptions(method, options, METHODS[method])
+  if (READS.has(method)) checkOptions(method, options, METHODS[method])
+  else checkFields(method, options, METHODS[method])
 }

@@ -71,61 +71,34 @@ test('a transaction honours compare and then', async () => {
   assert.is(again.succeeded ? null : again.results[0]?.version, 1)
 })
 
-test('a harmless extra in a transaction gets one warning, and the transaction runs', async () => {
-  const put = ['put', 'extra', '1']
-  const harmless: readonly (readonly [object, RegExp])[] = [
-    [{ label: 'transfer', if: [['absent', 'absent']], do: [put] }, /no field "label"/],
-    [{ tags: ['a', 'b'], do: [put] }, /no field "tags"/],
-    [{ amounts: [[1, 2]], do: [put] }, /no field "amounts"/],
-    [{ users: [{ name: 'a' }], do: [put] }, /no field "users"/],
-    [{ meta: { key: 'a' }, do: [put] }, /no field "meta"/],
-    [{ note: null, do: [put] }, /no field "note"/],
-    [{ domain: 'a', do: [put] }, /no field "domain"/],
-    [{ when: new Date(), do: [put] }, /no field "when"/],
-    [{ checksum: [1], do: [put] }, /no field "checksum"/],
-    [{ if: [['absent', 'version', '=', 0, 'a note']], do: [put] }, /comparison ignores/],
-    [{ do: [[...put, { ttl: 5 }]] }, /the step put has no field "ttl"; did you mean "ttlMs"/],
-    [{ do: [[...put, 5000]] }, /the step put ignores 5000/],
-    [{ do: [put], else: [['list', '', { limt: 1 }]] }, /did you mean "limit"/],
-    [{ do: [put, ['increment', 'n', 1, { ttlMs: 5 }]] }, /increment ignores its surplus/],
-    [{ do: [put, ['deleteRange', { prefix: 'x', why: 'old' }]] }, /no field "why"/],
-  ]
-  for (const [given, message] of harmless) {
-    warnings = []
-    for (const _ of [1, 2]) {
-      await db.delete('extra')
-      assert.is((await db.txn(loose(given))).succeeded, true)
-      assert.is(await db.get('extra'), '1')
-    }
-    assert.is(warnings.length, 1, JSON.stringify(given))
-    assert.match(warnings[0] as string, message)
-  }
-})
-
-test('what could be a guard or a list of steps is refused, and nothing is written', async () => {
+test('whatever a transaction does not know is refused, and nothing is written', async () => {
   const put = ['put', 'never', '1']
   const wrong: readonly (readonly [unknown, RegExp])[] = [
-    [{ compares: [], do: [put] }, /no field "compares"; did you mean "compare"/],
-    [{ when: [], do: [put] }, /no field "when"/],
+    [{ compares: [], do: [put] }, /no option "compares"; did you mean "compare"/],
+    [{ when: [], do: [put] }, /no option "when"/],
     [{ if: [], compare: [], do: [put] }, /not both/],
     [{ if: ['never', 'absent'], do: [put] }, /a comparison must be/],
     [{ if: [['never', 'exists', false]], do: [put] }, /a comparison must be/],
     [{ if: [['never', 'version', '>=', 0]], do: [put] }, /a comparison must be/],
     [{ if: {}, do: [put] }, /"if" of a transaction takes an array/],
     [{ do: [{ op: 'put', key: 'never', value: '1' }] }, /a step must be an array/],
-    [{ iff: [['never', 'exists']], do: [put] }, /no field "iff"/],
-    [{ provided: ['never', 'version', '>', 0], do: [put] }, /no field "provided"/],
-    [{ given: [{ key: 'a', target: 'value' }], do: [put] }, /no field "given"/],
-    [{ ifRevision: 7, do: [put] }, /no field "ifRevision"/],
-    [{ only_if: false, do: [put] }, /no field "only_if"/],
-    [{ do: [put], otherwise: [put] }, /no field "otherwise"/],
-    [{ do: [put], failure: [{ requestPut: {} }] }, /no field "failure"/],
+    [{ iff: [['never', 'exists']], do: [put] }, /no option "iff"/],
+    [{ provided: ['never', 'version', '>', 0], do: [put] }, /no option "provided"/],
+    [{ given: [{ key: 'a', target: 'value' }], do: [put] }, /no option "given"/],
+    [{ ifRevision: 7, do: [put] }, /no option "ifRevision"/],
+    [{ only_if: false, do: [put] }, /no option "only_if"/],
+    [{ do: [put], otherwise: [put] }, /no option "otherwise"/],
+    [{ do: [put], failure: [{ requestPut: {} }] }, /no option "failure"/],
     [{ if: [['a', 'absent', 'b', 'exists']], do: [put] }, /a comparison must be/],
-    [{ do: [[...put, { ifAbsent: true }]] }, /the step put has no field "ifAbsent"/],
-    [{ do: [[...put, ['never', 'exists']]] }, /takes options, but got a comparison/],
+    [{ do: [[...put, { ifAbsent: true }]] }, /the step put has no option "ifAbsent"/],
+    [{ do: [[...put, ['never', 'exists']]] }, /the step put has no option/],
     [{ do: [put, ['delete', 'a', { ifRevision: 5 }]] }, /delete takes only key/],
     [{ do: [put, ['delete', 'a', 'delete', 'b']] }, /delete takes only key/],
-    [{ do: [put, ['deleteRange', { prefix: 'x', to: 'y' }]] }, /no field "to"/],
+    [{ do: [put, ['deleteRange', { prefix: 'x', to: 'y' }]] }, /no option "to"/],
+    [{ label: 'transfer', do: [put] }, /no option "label"/],
+    [{ do: [[...put, { ttl: 5 }]] }, /did you mean "ttlMs"/],
+    [{ do: [[...put, 5000]] }, /takes an object, not 5000/],
+    [{ do: [put, ['increment', 'n', 1, { ttlMs: 5 }]] }, /increment takes only key, by/],
     [{ if: null, do: [put] }, /is null/],
     [{}, /needs steps/],
   ]
@@ -135,7 +108,7 @@ test('what could be a guard or a list of steps is refused, and nothing is writte
 
 test('a misspelt end of a range deletes nothing, and `exists: false` means absent', async () => {
   await db.put('z', '1')
-  assert.match(await refusal(db.deleteRange(loose({ from: 'x', end: 'y' }))), /no field "end"/)
+  assert.match(await refusal(db.deleteRange(loose({ from: 'x', end: 'y' }))), /no option "end"/)
   assert.is((await db.cas('z', loose({ exists: false }), '2')).succeeded, false)
   assert.is(await db.get('z'), '1')
 })
@@ -162,42 +135,60 @@ const CALLS = {
   },
 }
 
-/** Calls each method with an aborted signal, so that it ends at once. */
-async function callEach(options: object): Promise<void> {
+const READS =
+  'leases queues ttl elected watch status get getBytes getItem list listBytes snapshot query ask'.split(
+    ' ',
+  )
+
+/** Calls each method with an aborted signal, so that it ends at once. Returns those that refuse. */
+async function callEach(options: object): Promise<string[]> {
+  const refusing: string[] = []
   for (const [name, given] of Object.entries(CALLS)) {
     const method = db[name as keyof typeof CALLS] as (...all: unknown[]) => unknown
-    const result = method.call(db, ...given, { ...options, signal: AbortSignal.abort() })
-    await Promise.resolve(result).catch((error) => assert.not.instance(error, TypeError, name))
+    await Promise.try(() =>
+      method.call(db, ...given, { ...options, signal: AbortSignal.abort() }),
+    ).catch((error) => error instanceof TypeError && refusing.push(name))
   }
+  return refusing
 }
 
-test('every method warns once of an unknown option, with the nearest name', async () => {
+test('a write refuses an unknown option, and a read warns once, with the nearest name', async () => {
   await callEach({ singal: 1 })
-  await callEach({ singal: 2 })
-  const wanted = (name: string) => `${name} has no option "singal"; did you mean "signal"?`
-  assert.equal(warnings, Object.keys(CALLS).map(wanted))
+  assert.equal(
+    await callEach({ singal: 2 }),
+    Object.keys(CALLS).filter((name) => !READS.includes(name)),
+  )
+  assert.equal(
+    warnings,
+    READS.map((name) => `${name} has no option "singal"; did you mean "signal"?`),
+  )
 })
 
-test('so do connect, the admin functions and the adapters, and the call goes on', async () => {
+test('a write with a condition or a lifetime that it does not know changes nothing', async () => {
+  const { revision } = await db.put('kept', '1')
+  for (const options of [{ ifAbsent: true }, { ttl: 1 }, { revision }, 5000])
+    await refusal(db.put('kept', '2', loose(options)))
+  await refusal(db.cas('kept', '1', '2', loose({ lease: 1 })))
+  await refusal(db.deleteRange({ prefix: 'kept' }, loose({ dryRun: true })))
+  await refusal(db.deleteRange(loose({ prefix: 'kept', dryRun: true })))
+  assert.match(
+    await refusal(Promise.try(() => removeMember(db, 'n9', loose({ dryrun: true })))),
+    '"dryRun"',
+  )
+  assert.is(await db.get('kept'), '1')
+})
+
+test('connect and the adapters warn of an unknown option, and go on', async () => {
   const other = await connect(url, loose({ timeout: 1, topik: 'x', tls: { CA: '' } }))
   other.close()
-  await db.put('kept', '1', loose({ ttl_seconds: 1, colour: 1 }))
-  await db.put('kept', '2', loose(5000))
-  await removeMember(db, 'n9', loose({ dryrun: true, signal: AbortSignal.abort() })).catch(() => {})
   keyvStore(db, loose({ prefx: '' }))
   unstorageDriver(db, loose({ TTL: 1 }))
   defineMachine(loose({ initial: 0, commands: {}, querys: {} }))
   const meant = warnings.map((text) => /did you mean "(\w+)"/.exec(text)?.[1] ?? text)
-  assert.equal(meant, [
-    ...['timeoutMs', 'topic', 'ca', 'ttlMs'],
-    'put has no option "colour"; it has lease, ttlMs, mediaType, signal, timeoutMs',
-    'put ignores 5000 as its options, which must be an object',
-    ...['dryRun', 'prefix', 'ttl', 'queries'],
-  ])
-  assert.is(await db.get('kept'), '2')
+  assert.equal(meant, ['timeoutMs', 'topic', 'ca', 'prefix', 'ttl', 'queries'])
 })
 
-test('what the library hands out passes as options without a warning', async () => {
+test('a lock, a tick or an item that the library hands out passes as options', async () => {
   const lease = await db.grantLease(60_000)
   const leadership = await db.elect('chief', 'me')
   const tick = await new Promise<object>((resolve) => {
@@ -209,21 +200,12 @@ test('what the library hands out passes as options without a warning', async () 
     }
     void db.schedule('soon', { nextRun }, work, stop)
   })
+  await db.put('k', '1', lease)
   const known = [
-    ...[lease, leadership, tick, await db.lock('known', (held) => held)],
-    ...[
-      await db.put('k', '1'),
-      await db.increment('n'),
-      await db.delete('gone'),
-      await db.list('k'),
-    ],
-    ...[await db.cas('k', '1', '2'), await db.txn({ do: [] }), await db.getItem('k')],
-    ...[
-      (await db.watch('k', { initial: true }).next()).value,
-      (await db.elected('chief').next()).value,
-    ],
+    ...[leadership, tick, await db.lock('known', (held) => held), await db.getItem('k')],
+    (await db.watch('k', { initial: true }).next()).value,
   ]
-  for (const object of known) await callEach(object ?? {})
+  for (const object of known) assert.equal(await callEach(object ?? {}), [])
   await db.txn({ if: [leadership.proof], do: [['put', 'mine', '1', leadership]] })
   assert.equal([(await db.getItem('mine'))?.lease, warnings], [leadership.lease, []])
   await db.get('k', loose({ token: 'x' }))
@@ -265,6 +247,17 @@ test('one that has always worked gets a warning, and null is absent', async () =
     '"timeoutMs" of put takes a number of milliseconds (0 or more), not "50000"',
     '"consistency" of get takes "linearizable" or "stale", not "serializable"',
   ])
+})
+
+test('a watch sees what this client writes after the call, and nothing from before', async () => {
+  for (let round = 0; round < 20; round++) {
+    await db.put('watched', 'before')
+    const signal = AbortSignal.timeout(5000)
+    await using events = db.watch('watched', { signal })
+    const written = db.put('watched', `${round}`)
+    if (round % 2 === 0) await written
+    assert.is(`${Buffer.from((await events.next()).value.value)}`, `${round}`)
+  }
 })
 
 test.run()

@@ -10,6 +10,10 @@
  *   NAMESPACE:\0KEY    a bare key, which came without
  *   KEY                a key without a namespace. 0.1.0 stored the keys of all namespaces in this bare form; its items have no media type
  *   \0NAMESPACE        a marker of `clear`: the namespace ignores bare keys of 0.1.0 that are older than this marker
+ *
+ * The key `c:d:k` may be of the namespace `c`, of `c:d`, or of none. So an item's media type has
+ * the length of its namespace. Items of 0.7.0 lack that. Keyv 6 sets no namespace on the store, and
+ * prefixes its keys with `NAMESPACE::`.
  */
 
 import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
@@ -22,14 +26,12 @@ export interface KeyvStoreOptions {
   readonly prefix?: string
 }
 
-type KeyvClient = Pick<
-  Client,
-  'put' | 'get' | 'getItem' | 'cas' | 'delete' | 'deleteRange' | 'list' | 'listBytes'
->
+type KeyvClient = Pick<Client, 'put' | 'get' | 'getItem' | 'cas' | 'delete' | 'listBytes'>
 
 const OPTIONS: Rules<KeyvStoreOptions> = { prefix: TEXT }
 const BARE = '\0'
 const MEDIA_TYPE = 'text/plain; charset=utf-8'
+const mediaTypeOf = (namespace = ''): string => `${MEDIA_TYPE}; ns=${namespace.length}`
 
 /** Keeps Keyv's entries in the cluster: `new Keyv({ store: keyvStore(db) })`. */
 export function keyvStore(db: KeyvClient, options: KeyvStoreOptions = {}): KeyvStore {
@@ -53,7 +55,6 @@ export class KeyvStore {
   /** The namespace of each Keyv instance but the newest, which has `#namespace`. */
   readonly #earlier = new Set<string | undefined>()
   #isAttached = false
-  #hasWarned = false
   readonly #db: KeyvClient
   readonly #prefix: string
 
@@ -99,7 +100,8 @@ export class KeyvStore {
 
   /** Sets a key. The cluster deletes it after `ttlMs`. */
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
-    await this.#db.put(this.#storedKeyOf(key), value, { mediaType: MEDIA_TYPE, ...expiryOf(ttlMs) })
+    const mediaType = mediaTypeOf(this.#namespaceOf(key))
+    await this.#db.put(this.#storedKeyOf(key), value, { mediaType, ...expiryOf(ttlMs) })
     await this.#deleteOld(key)
   }
 
@@ -112,11 +114,19 @@ export class KeyvStore {
     return deleted || wasOld
   }
 
-  /** Deletes the keys of the namespace; without one, all keys below the prefix. */
+  /** Deletes the keys of the namespace, or those that have none. */
   async clear(): Promise<void> {
-    this.#warnIfShared()
+    this.#requireUnshared()
     const { namespace } = this
-    await this.#db.deleteRange({ prefix: this.#prefixOf(namespace) })
+    for (let after: Uint8Array | undefined, hasMore = true; hasMore;) {
+      const options = { keysOnly: true, ...(after && { after }) }
+      const { items, more } = await this.#db.listBytes(this.#prefixOf(namespace), options)
+      const own = items.filter((item) => this.#isOwn(item, namespace))
+      if (!namespace) this.#requireKnown(own)
+      await Promise.all(own.map(({ key }) => this.#db.delete(key)))
+      after = items.at(-1)?.key
+      hasMore = more
+    }
     if (!namespace) return
     const { items, more } = await this.#db.listBytes(this.#prefix, { keysOnly: true })
     if (!more && items.every(({ mediaType }) => mediaType !== '')) return
@@ -125,25 +135,49 @@ export class KeyvStore {
 
   /**
    * Yields the entries of the namespace in the order of their stored keys, without the keys that
-   * version 0.1.0 stored with no namespace in front. With no namespace, it yields all entries.
+   * version 0.1.0 stored with no namespace in front.
    */
-  async *iterator(namespace?: string): AsyncGenerator<[key: string, value: string]> {
+  async *iterator(namespace = this.namespace): AsyncGenerator<[key: string, value: string]> {
     const prefix = this.#prefixOf(namespace)
-    for await (const { key, value } of this.#db.list(prefix)) {
+    for await (const item of this.#db.listBytes(prefix)) {
+      if (!this.#isOwn(item, namespace)) continue
+      const key = decodeUtf8(item.key)
+      const value = decodeUtf8(item.value)
       if (!key.startsWith(prefix + BARE)) yield [key.slice(this.#prefix.length), value]
       else if (namespace) yield [key.slice(prefix.length + BARE.length), value]
     }
   }
 
-  /** Keyv does not tell which instance calls, so `clear` means the namespace that was set last. */
-  #warnIfShared(): void {
+  /** Keyv does not tell which instance calls. */
+  #requireUnshared(): void {
     const all = new Set([...this.#earlier, this.#namespace])
-    if (all.size === 1 || this.#hasWarned) return
-    this.#hasWarned = true
-    const cleared = this.#namespace ? `the namespace ${this.#namespace}` : 'all of them'
-    console.warn(
-      `raft-p2p: the namespaces ${[...all].join(', ')} share a store, so clear() of each clears ${cleared}: call keyvStore(db) for each Keyv`,
+    if (all.size === 1) return
+    throw new Error(
+      `clear() needs a store of its own, but the namespaces ${[...all].join(', ')} share one: call keyvStore(db) for each Keyv`,
     )
+  }
+
+  /** An older item counts by its key alone. */
+  #isOwn({ key, mediaType }: KvItem, namespace: string | undefined): boolean {
+    if (mediaType.includes('; ns=')) return mediaType === mediaTypeOf(this.namespace && namespace)
+    return !decodeUtf8(key).startsWith(this.#prefix + BARE)
+  }
+
+  #requireKnown(items: readonly KvItem[]): void {
+    const doubtful = items.find(({ key, mediaType }) =>
+      decodeUtf8(key).includes(mediaType === mediaTypeOf() ? '::' : ':', this.#prefix.length),
+    )
+    if (doubtful === undefined) return
+    throw new Error(
+      `clear() without a namespace cannot tell whether ${decodeUtf8(doubtful.key)} has one: give this Keyv a namespace, or its store a prefix of its own`,
+    )
+  }
+
+  #namespaceOf(key: string): string | undefined {
+    const isOf = (one: string | undefined): boolean => key.startsWith(`${one}:`)
+    return isOf(this.namespace)
+      ? this.namespace
+      : ([...this.#namespaces].find(isOf) ?? this.namespace)
   }
 
   #isBare(key: string): boolean {

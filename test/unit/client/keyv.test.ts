@@ -110,7 +110,7 @@ own('instances that share a store keep their keys where 0.1.0 has them', async (
   )
 })
 
-own('a store that several namespaces share clears the newest, and warns once', async () => {
+own('a store that several namespaces share refuses to clear', async () => {
   const store = keyvStore(db, { prefix: 'guess/' })
   const keyvOf = (namespace: string): Keyv => new Keyv({ store, namespace, throwOnErrors: true })
   const a = keyvOf('first')
@@ -121,19 +121,8 @@ own('a store that several namespaces share clears the newest, and warns once', a
   const b = keyvOf('b')
   await a.set('x', 1)
   await b.set('x', 2)
-  const { warn } = console
-  const warnings: string[] = []
-  console.warn = (text) => warnings.push(text)
-  await b
-    .clear()
-    .then(() => b.clear())
-    .finally(() => (console.warn = warn))
-  assert.equal([await a.get('x'), await b.get('x')], [1, undefined])
-  assert.is(warnings.length, 1)
-  assert.match(
-    warnings[0] as string,
-    'a, b share a store, so clear() of each clears the namespace b',
-  )
+  assert.match(await b.clear().then(() => '', String), 'the namespaces a, b share one')
+  assert.equal([await a.get('x'), await b.get('x')], [1, 2])
 })
 
 // If a newer Keyv fails this, a shared store may be able to serve each namespace.
@@ -189,6 +178,35 @@ own('Keyv 6 stores, lists, deletes and clears within its namespace', async () =>
   await a.clear()
   assert.equal([await a.get('x'), await other.get('x')], [undefined, 'other'])
   assert.is((await db.list('six/')).items.length, 1)
+})
+
+own('clear spares the namespaces whose keys begin like its own', async () => {
+  const all = ['', 'c', 'c:d'].map(
+    (namespace) => new Keyv({ store: keyvStore(db, { prefix: 'nested/' }), namespace }),
+  )
+  for (const [at, cleared] of all.entries()) {
+    for (const [value, keyv] of all.entries()) await keyv.set(`d:${value}`, value)
+    await cleared.clear()
+    const left = await Promise.all(all.map((keyv, value) => keyv.get(`d:${value}`)))
+    assert.equal(
+      left,
+      [0, 1, 2].map((value) => (value === at ? undefined : value)),
+    )
+  }
+})
+
+own('Keyv 6 without a namespace clears no other', async () => {
+  const named = newestKeyv('none/', 'a')
+  const plain = newestKeyv('none/')
+  const errors: unknown[] = []
+  plain.on('error', (error) => errors.push(error))
+  await plain.set('user:1', 1)
+  await plain.clear()
+  assert.is(await plain.get('user:1'), undefined)
+  await named.set('x', 2)
+  await plain.clear().catch((error) => errors.push(error))
+  assert.match(`${errors}`, 'cannot tell whether none/a::x has one')
+  assert.is(await named.get('x'), 2)
 })
 
 own('a time to live of Keyv 6 makes a key that expires', async () => {

@@ -34,8 +34,8 @@ export interface OnceOptions {
    */
   readonly retry?: boolean | undefined
   /**
-   * How long the result is kept, 24 hours by default. After that the function can run again.
-   * `Infinity` keeps the result until it is deleted.
+   * How long the result is kept. After that the function can run again. By default, or with
+   * `Infinity`, it is kept until it is deleted.
    */
   readonly keepMs?: number | undefined
   /** How long others wait after the runner has vanished: 10 seconds by default. */
@@ -50,7 +50,8 @@ export interface OnceOptions {
 }
 
 const FOREVER = Number.POSITIVE_INFINITY
-const KEEP_MS_DEFAULT = 24 * 60 * 60 * 1000
+/** With `retry`, an unfinished run may be forgotten, because it would run again anyway. */
+const UNFINISHED_MS = 24 * 60 * 60 * 1000
 /**
  * How long storing the result is still retried after the caller's signal has aborted, because the
  * function has already run.
@@ -114,7 +115,7 @@ export async function beginRun(
   const keys = keysOf(key)
   // Without `retry` the mark never expires, because only the mark keeps the function from running
   // again.
-  const markMs = retry ? ttlMs + (keepMs === FOREVER ? KEEP_MS_DEFAULT : keepMs) : FOREVER
+  const markMs = retry ? ttlMs + (keepMs === FOREVER ? UNFINISHED_MS : keepMs) : FOREVER
   return Wait.during({ db, clock, what: keys.run }, options, async (wait) => {
     const start = new Start(db, keys, wait)
     let term = db.leader()?.term
@@ -314,7 +315,7 @@ function expiryOf(ttlMs: number): Pick<PutAttributes, 'ttlMs'> {
   return ttlMs === FOREVER ? {} : { ttlMs: Math.min(Math.ceil(ttlMs), KEY_TTL_MS_MAX) }
 }
 
-function keepMsOf({ keepMs = KEEP_MS_DEFAULT }: OnceOptions): number {
+function keepMsOf({ keepMs = FOREVER }: OnceOptions): number {
   if (keepMs >= LEASE_TTL_MS_MIN && (keepMs <= KEY_TTL_MS_MAX || keepMs === FOREVER)) return keepMs
   throw new TypeError(`"keepMs" must be 1 second to 100 years, or Infinity, but is ${keepMs} ms`)
 }

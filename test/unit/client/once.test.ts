@@ -62,7 +62,7 @@ test('a result is JSON, bytes or nothing, and is kept for its time', async () =>
     assert.is(world.model.items.size, 0)
   }
   const world = new SimulatedWorld()
-  const kept = run(world.process(), () => 1, { keepMs: Number.POSITIVE_INFINITY })
+  const kept = run(world.process(), () => 1)
   await world.run(2 * DAY_MS)
   assert.equal([await kept, world.model.items.size, world.model.leases.size], [1, 1, 0])
   for (const keepMs of [0, 40_000 * DAY_MS, Number.NaN]) {

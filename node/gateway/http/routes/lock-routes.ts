@@ -102,7 +102,7 @@ export const LOCK_ROUTES = {
         { ...inQuery('name', NAME, 'the name given to POST /v1/once/begin'), required: true },
         { ...inQuery('lease', COUNT, 'from POST /v1/once/begin'), required: true },
         { ...inQuery('token', COUNT, 'from POST /v1/once/begin'), required: true },
-        inQuery('keepMs', KEEP, 'how long the result is kept: 24 hours by default'),
+        inQuery('keepMs', KEEP, 'how long the result is kept: forever by default'),
       ],
       body: { [ONCE_TYPES.json]: { schema: {} }, [ONCE_TYPES.bytes]: {} },
       isBodyOptional: true,

@@ -10,6 +10,7 @@ import { CommandError, type ExitCode, type Invocation } from '../command.ts'
 import { onEndingSignal } from '../signals.ts'
 import { Job } from './job.ts'
 import { processTable } from './process-table.ts'
+import { startWatchdog } from './watchdog.ts'
 
 /**
  * The time from SIGTERM to SIGKILL after the lock is lost, as a share of the lease's TTL. The
@@ -81,12 +82,13 @@ export async function runHeldCommand(
     given.add(signal)
     if (!mayBeFromKeyboard(signal)) job.kill(signal)
   })
-  const job = new Job(command, { ...io.env, [tokenVariable]: String(held.token) })
+  const watchdog = startWatchdog(ttlMs * END_SHARE)
+  const job = new Job(command, { ...io.env, [tokenVariable]: String(held.token) }, watchdog.watch)
   const exited = exitOf(job)
-  if (job.child.pid === undefined) return exited
-  // Have the lease revoked as soon as both this process and the command have exited, so that
-  // waiters need not wait for the TTL.
-  void client.endLeaseWith(held.lease, [job.child.pid])
+  if (job.child.pid === undefined) return exited.finally(watchdog.dismiss)
+  // Have the lease revoked as soon as this process, the command and the watchdog have exited, so
+  // that waiters need not wait for the TTL.
+  void client.endLeaseWith(held.lease, [job.child.pid, watchdog.pid ?? job.child.pid])
   const lose = (): void => end(ttlMs * END_SHARE)
   if (held.signal.aborted) lose()
   else held.signal.addEventListener('abort', lose)
@@ -113,6 +115,7 @@ export async function runHeldCommand(
   for (const timer of timers) clearTimeout(timer)
   held.signal.removeEventListener('abort', lose)
   process.off('exit', crash)
+  watchdog.dismiss()
   return code
 }
 

@@ -10,18 +10,60 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { type ProcessRow, processTable } from './process-table.ts'
 
-export class Job {
-  readonly child: ChildProcess
+/** Enough to find the processes of a job, also for another process (watchdog.ts). */
+export interface JobMarks {
   /**
    * The variable that marks the job's processes. The id is in its name, so that a nested job does
    * not overwrite the outer job's marker.
    */
-  readonly #variable = `_RAFT_P2P_JOB_${randomBytes(8).toString('hex')}`
-  /** The start time of each of the job's processes, by pid, as of the last `look`. */
-  #members = new Map<number, string>()
+  readonly variable: string
+  readonly sessions: readonly (number | undefined)[]
+  /** The pid and the start time of each process that is known to belong to the job. */
+  readonly members: readonly (readonly [pid: number, start: string])[]
+}
 
-  constructor([file = '', ...args]: readonly string[], env: NodeJS.ProcessEnv) {
-    this.child = spawn(file, args, { stdio: 'inherit', env: { ...env, [this.#variable]: '1' } })
+/** Returns the marks with the job's live processes as its members. */
+export function lookFor(marks: JobMarks, table = processTable()): JobMarks {
+  const known = new Map(marks.members)
+  const candidates = table.filter(({ session }) => marks.sessions.includes(session))
+  const isKnown = ({ pid, start, environment }: ProcessRow): boolean =>
+    known.get(pid) === start || environment().includes(`${marks.variable}=`)
+  const members = new Set(candidates.filter(isKnown))
+  for (const { pid } of members) {
+    for (const row of candidates) if (row.parent === pid) members.add(row)
+  }
+  return { ...marks, members: [...members].map(({ pid, start }) => [pid, start]) }
+}
+
+export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal)
+    } catch {
+      // The process has exited, or belongs to another user, as after sudo. Another user's process
+      // keeps running, and the lock stays held.
+    }
+  }
+}
+
+export class Job {
+  readonly child: ChildProcess
+  readonly #onLook: (marks: JobMarks) => void
+  #marks: JobMarks
+
+  /** `onLook` gets the marks before the command starts, and whenever they are renewed. */
+  constructor(
+    [file = '', ...args]: readonly string[],
+    env: NodeJS.ProcessEnv,
+    onLook: (marks: JobMarks) => void,
+  ) {
+    const variable = `_RAFT_P2P_JOB_${randomBytes(8).toString('hex')}`
+    const session = processTable().find(({ pid }) => pid === process.pid)?.session
+    this.#onLook = onLook
+    onLook({ variable, sessions: [session], members: [] })
+    this.child = spawn(file, args, { stdio: 'inherit', env: { ...env, [variable]: '1' } })
+    this.#marks = { variable, sessions: [session, this.child.pid], members: [] }
+    this.look()
   }
 
   /** Whether the command itself has exited. Its descendants may still be running. */
@@ -35,32 +77,20 @@ export class Job {
    */
   look(): number[] {
     const table = processTable()
-    const { pid: first } = this.child
-    const sessions = [first, table.find(({ pid }) => pid === process.pid)?.session]
-    const candidates = table.filter(({ session }) => sessions.includes(session))
-    const isKnown = ({ pid, start, environment }: ProcessRow): boolean =>
-      (pid === first && !this.hasExited) ||
-      this.#members.get(pid) === start ||
-      environment().includes(`${this.#variable}=`)
-    const members = new Set(candidates.filter(isKnown))
-    for (const { pid } of members) {
-      for (const row of candidates) if (row.parent === pid) members.add(row)
-    }
-    this.#members = new Map([...members].map(({ pid, start }) => [pid, start]))
-    return [...this.#members.keys()]
+    const first = table.filter(({ pid }) => pid === this.child.pid && !this.hasExited)
+    const members = [
+      ...this.#marks.members,
+      ...first.map(({ pid, start }) => [pid, start] as const),
+    ]
+    this.#marks = lookFor({ ...this.#marks, members }, table)
+    this.#onLook(this.#marks)
+    return this.#marks.members.map(([pid]) => pid)
   }
 
   /** Sends the signal to every process of the job. */
   kill(signal: NodeJS.Signals): void {
     const others = this.look().filter((pid) => pid !== this.child.pid)
     this.child.kill(signal)
-    for (const pid of others) {
-      try {
-        process.kill(pid, signal)
-      } catch {
-        // The process has exited, or belongs to another user, as after sudo. Another user's process
-        // keeps running, and the lock stays held.
-      }
-    }
+    signalAll(others, signal)
   }
 }

@@ -5,15 +5,26 @@
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Held, LockOptions } from '../../client/client.ts'
 import { LEASE_MS_DEFAULT, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '../../protocol/protocol.ts'
-import { type Invocation, type Run, report, switchFlag, UsageError, warn } from '../command.ts'
+import {
+  EXIT,
+  type Invocation,
+  type Run,
+  report,
+  switchFlag,
+  UsageError,
+  warn,
+} from '../command.ts'
 import { durationOf, withClient } from '../connect/with-client.ts'
 import { onEndingSignal } from '../signals.ts'
 import { showElected, standForElection, watchElected } from './election.ts'
 import { runHeldCommand } from './held-command.ts'
+import { endOrphanedJob, ORPHAN_VARIABLE } from './watchdog.ts'
 
 const OUTAGE_CHECK_MS = 3000
 
 export const lock: Run = async (invocation) => {
+  const orphaned = invocation.io.env[ORPHAN_VARIABLE]
+  if (orphaned !== undefined) return endOrphanedJob(orphaned).then(() => EXIT.ok)
   const [name = '', ...command] = invocation.args
   const options = optionsOf(invocation)
   const { ttlMs, signal } = options

@@ -59,6 +59,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
     "Where `service install` writes the systemd unit and the topic file of a user's service. Default: `~/.config`.",
   RAFT_P2P_HANDOVER: null,
   RAFT_P2P_IN_SHELL: null,
+  RAFT_P2P_ORPHANED_JOB: null,
   RAFT_P2P_RUN_IN_NAMESPACE: null,
   RAFT_P2P_RUN_REPORT: null,
   RAFT_P2P_RUN_VARIABLES: null,

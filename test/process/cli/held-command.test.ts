@@ -178,4 +178,25 @@ test('ps shows the parent and the environment, as needed without /proc', async (
   await child.kill()
 })
 
+test('the job of a killed `lock` ends before the next holder begins, but its daemon does not', async () => {
+  const words = ['lock', 'killed']
+  const first = hold(
+    'trap "" TERM; (sh live no &); setsid sh live no 2>daemon >/dev/null & env -i sh live no',
+    { words },
+  )
+  const job = await pidsOf(first, 2)
+  const next = hold(
+    `for pid in ${job.join(' ')}; do grep -s State /proc/$pid/status; done; echo next`,
+    { words },
+  )
+  const daemon = await eventually('the daemon', () =>
+    Number(/\d+/.exec(readFileSync(join(cwd, 'daemon'), 'utf8'))),
+  )
+  seen.push(daemon)
+  first.signal('SIGKILL')
+  await next.ended()
+  assert.match(next.stdout, /^(State:\tZ.*\n)*next\n$/)
+  assert.equal([...job, daemon].filter(isAlive), [daemon])
+})
+
 test.run()

@@ -208,9 +208,10 @@ test('a command that this user may not signal, such as sudo, keeps the lock unti
   assert.is((await holder.ended()).code, 7)
 })
 
-test('the lock of a killed command is free when the other one is gone, too', async () => {
+test('the lock of a killed command is free when its job is gone, long before its TTL', async () => {
   if (process.platform !== 'linux') return
-  const script = 'console.log(process.pid); setInterval(() => {}, 1000)'
+  const script =
+    'process.on("SIGTERM", () => {}); console.log(process.pid); setInterval(() => {}, 1000)'
   const lock = [CLI, 'lock', 'both', '--ttl', '10m', '--connect', urls]
   const holder = new Running({
     command: [process.execPath, ...lock, '--', process.execPath, '-e', script],

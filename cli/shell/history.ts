@@ -1,6 +1,6 @@
 /**
  * The lines that the user typed, in a file that only the user may read. Errors in reading or
- * writing the file are ignored.
+ * writing the file are ignored. A line that may hold a secret is not kept.
  */
 import { readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -9,6 +9,18 @@ import { makeOwnedDirectory } from '../../base/files/owner.ts'
 
 export const HISTORY_LINES_MAX = 1000
 const LINE_CHARS_MAX = 4096
+
+const UNKEPT = [
+  /^\s/,
+  // The URL of a webhook is its secret, and any URL may have a password.
+  /\bhttps?:\/\/|:\/\/\S*@/i,
+  /secret|token|topic|passw|passphrase|credential|api.?key|private.?key|\benv\b/i,
+  // Topics, tokens, invitations and keys are long runs of letters with digits.
+  /(?<![\w+=])(?=[a-z_+=]*\d)[\w+=]{24}/i,
+]
+
+const isKept = (line: string): boolean =>
+  line !== '' && !UNKEPT.some((pattern) => pattern.test(line))
 
 export class History {
   readonly #path: string | null
@@ -26,7 +38,7 @@ export class History {
   }
 
   add(line: string): void {
-    if (line.trim() === '' || line.length > LINE_CHARS_MAX || line === this.#lines.at(-1)) return
+    if (line.length > LINE_CHARS_MAX || !isKept(line) || line === this.#lines.at(-1)) return
     // Reads the file again, to keep the lines of another shell.
     const before = this.#path === null ? this.#lines : readLines(this.#path)
     this.#lines = [...before, line].slice(-HISTORY_LINES_MAX)
@@ -37,7 +49,7 @@ export class History {
 function readLines(path: string): string[] {
   try {
     const lines = readFileSync(path, 'utf8').split('\n')
-    return lines.filter((line) => line !== '').slice(-HISTORY_LINES_MAX)
+    return lines.filter(isKept).slice(-HISTORY_LINES_MAX)
   } catch {
     return []
   }

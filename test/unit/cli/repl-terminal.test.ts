@@ -193,6 +193,27 @@ terminal('lines are kept for the next time, by their owner alone', async () => {
   rmSync(folder, { recursive: true })
 })
 
+terminal('no secret is kept, and none that an earlier version has kept', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'rp2p-shell-'))
+  const historyFile = join(folder, 'history')
+  const secret = [
+    'alerts set https://ntfy.sh/mine',
+    'put db/password hunter2',
+    'functions env shop set STRIPE=abc',
+    `put a ${'0123456789abcdef'.repeat(4)}`,
+    'put db postgres://ann:hunter2@db',
+  ]
+  writeFileSync(historyFile, `${secret.join('\n')}\nget old\n`)
+  const history = new History(historyFile)
+  for (const line of secret) history.add(line)
+  const screen = new FakeTerminal(await openShellLab(), { historyFile })
+  await screen.shows(/> $/)
+  screen.types(' put pin 1234\rexit\r')
+  await screen.left()
+  assert.is(readFileSync(historyFile, 'utf8'), 'get old\nexit\n')
+  rmSync(folder, { recursive: true })
+})
+
 terminal('colours only where they are wanted', async () => {
   const lab = await openShellLab()
   const plain = new FakeTerminal(lab)

@@ -35,7 +35,15 @@ export interface Trust {
  */
 export const PEER_HEADER = 'x-raft-p2p-peer'
 const SECURE = ' https'
-const REPLACED = ['cf-connecting-ip', 'x-real-ip', 'x-forwarded-proto', PEER_HEADER]
+/** Libraries take the caller's address from these too, and a proxy passes them on unchecked. */
+const DROPPED = ['forwarded', 'true-client-ip', 'x-client-ip', PEER_HEADER]
+const REPLACED = [
+  'cf-connecting-ip',
+  'x-real-ip',
+  'x-forwarded-for',
+  'x-forwarded-proto',
+  ...DROPPED,
+]
 
 /**
  * The visitors of the connections that the node has passed on: those that it has decrypted for
@@ -85,7 +93,7 @@ export function callerOf(
 
 /**
  * Sets `cf-connecting-ip`, `x-real-ip` and `x-forwarded-proto` to the caller's address and scheme,
- * replacing any values that the caller sent.
+ * replacing any values that the caller sent. An `x-forwarded-for` is replaced by that address too.
  */
 export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trust): void {
   const { headers } = incoming
@@ -94,7 +102,11 @@ export function markCaller(incoming: IncomingMessage, { peerKey, isProxy }: Trus
   const { address, scheme } = callerOf(peer, headers, isProxy)
   if (REPLACED.some((name) => headers[name] !== undefined)) {
     incoming.rawHeaders = without(incoming.rawHeaders, REPLACED)
-    delete headers[PEER_HEADER]
+    for (const name of DROPPED) delete headers[name]
+  }
+  if (headers['x-forwarded-for'] !== undefined) {
+    headers['x-forwarded-for'] = address
+    incoming.rawHeaders.push('x-forwarded-for', address)
   }
   headers['cf-connecting-ip'] = address
   headers['x-real-ip'] = address

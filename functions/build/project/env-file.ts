@@ -12,6 +12,8 @@ export interface Assignment {
   readonly place: string
   readonly key: string
   readonly value: string
+  /** Set for a value in single quotes, which is not expanded, unlike in wrangler. */
+  readonly isLiteral?: true
 }
 
 export interface EnvFile {
@@ -62,7 +64,7 @@ export function envFileIn(written: string, file: string): EnvFile {
     if (earlier) warnings.push(`${place}: ${key} replaces the value of ${earlier.place}`)
     const bare = inner ?? raw.trim()
     const value = quote === '"' ? bare.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : bare
-    assignments.set(key, { place, key, value })
+    assignments.set(key, { place, key, value, ...(quote === "'" && { isLiteral: true }) })
   }
   return { assignments: [...assignments.values()], errors, warnings }
 }
@@ -74,7 +76,7 @@ export function envFileIn(written: string, file: string): EnvFile {
 export function expanded(file: EnvFile, unknown: 'dropped' | 'kept'): EnvFile {
   const values = new Map<string, string>()
   const warnings = new Set(file.warnings)
-  const assignments = file.assignments.map(({ place, key, value: given }) => {
+  const assignments = file.assignments.map(({ place, key, value: given, isLiteral }) => {
     const expand = (text: string): string =>
       text.replace(REFERENCE, (all, plain, name = plain, operator, other) => {
         if (name === undefined) return '$'
@@ -83,11 +85,11 @@ export function expanded(file: EnvFile, unknown: 'dropped' | 'kept'): EnvFile {
         if (operator === '-') return known || expand(other)
         if (known !== undefined) return known
         warnings.add(
-          `${place}: ${key} refers with "$" to a name that no earlier line sets, and that part is ${unknown}. For a dollar sign, write \\$`,
+          `${place}: ${key} refers with "$" to a name that no earlier line sets, and that part is ${unknown}. For a dollar sign, write \\$, or put the value in single quotes`,
         )
         return unknown === 'kept' ? all : ''
       })
-    const value = expand(given)
+    const value = isLiteral ? given : expand(given)
     if (value.length > INPUT_BYTES_MAX.secret)
       throw new UsageError(`${place}: ${key} expands to over ${INPUT_BYTES_MAX.secret} characters`)
     values.set(key, value)

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { inNetworks } from '../../../discovery/addresses.ts'
-import { callerOf, networkOf } from '../../../functions/caller.ts'
+import { callerOf, markCaller, networkOf } from '../../../functions/caller.ts'
 
 const isProxy = inNetworks(['10.0.0.0/8', 'fd00::/8'])
 
@@ -19,6 +19,23 @@ test('the caller is the last hop that is no trusted proxy', () => {
     ['fd00::1', '2001:db8::1', '2001:db8::1'],
   ] as const) {
     assert.is(callerOf(peer, { 'x-forwarded-for': forwardedFor }, isProxy).address, wanted)
+  }
+})
+
+test('an app sees no address that a visitor has made up', () => {
+  for (const [remoteAddress, wanted] of [
+    ['192.0.2.1', '192.0.2.1'],
+    ['10.0.0.1', '198.51.100.1'],
+  ]) {
+    const headers = { 'x-forwarded-for': '127.0.0.1, 198.51.100.1', forwarded: 'for=127.0.0.1' }
+    const incoming = {
+      socket: { remoteAddress },
+      headers,
+      rawHeaders: Object.entries(headers).flat(),
+    }
+    markCaller(incoming as never, { peerKey: 'key', isProxy })
+    assert.is(headers['x-forwarded-for'], wanted)
+    assert.not.match(JSON.stringify([headers, incoming.rawHeaders]), '127.0.0.1')
   }
 })
 

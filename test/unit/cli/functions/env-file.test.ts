@@ -16,7 +16,8 @@ HOST=db.test # primary
 export URL="postgres://\${HOST}:\${PORT:-5432}/a#b"
 PEM="one
 two\\nthree"
-PRICE='\\$5 für $HOST'
+PRICE="\\$5 für $HOST"
+PASSWORD='k9$HOST!\\$x'
 EMPTY=
 YAML: a=b
 `
@@ -25,6 +26,7 @@ const VALUES = {
   URL: 'postgres://db.test:5432/a#b',
   PEM: 'one\ntwo\nthree',
   PRICE: '$5 für db.test',
+  PASSWORD: 'k9$HOST!\\$x',
   EMPTY: '',
   YAML: 'a=b',
 }
@@ -54,7 +56,7 @@ test('a file makes one version, in each encoding, and other values stay', async 
   for (const [at, content] of [TEXT, windows, Buffer.from(windows, 'utf16le')].entries()) {
     assert.is(
       await lab.raft(`functions env shop ${saved(content)}`),
-      `shop has the secrets HOST, URL, PEM, PRICE, EMPTY, YAML, now version ${at + 2}\n`,
+      `shop has the secrets HOST, URL, PEM, PRICE, PASSWORD, EMPTY, YAML, now version ${at + 2}\n`,
     )
     const { settings, secrets } = await presentOf(access, 'shop')
     assert.equal([settings, secrets], [{ A: '1' }, VALUES])

@@ -204,7 +204,7 @@ export class Volume {
       throw failure
     if ((await this.#restorer.currentCheckpoint(store, stop)) === null)
       throw new Error(
-        `${failure.message}. If that stays so, start the machine that was the primary last, or go back with \`undo volume ${store.name}\``,
+        `${failure.message}. If that stays so, start the machine that was the primary last, or see \`undo volume ${store.name} --dry-run\``,
       )
     const term = await this.#begin(store)
     if (term === null) throw failure

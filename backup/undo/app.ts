@@ -44,6 +44,7 @@ import {
   type Draft,
   exclusively,
   functionNames,
+  presentOf,
   recordAt,
   writeVersion,
 } from '../../functions/store/versions.ts'
@@ -59,6 +60,7 @@ import type { Pass } from './differences.ts'
 import { type AppFiles, renewVersions, restoreFiles } from './files.ts'
 import { restoreKeys } from './keys.ts'
 import { ABSENT } from './planned.ts'
+import type { Job } from './restoration.ts'
 import type { Source } from './sources.ts'
 
 /** The error codes with which a request or a wait fails when the app's deploy lock is lost. */
@@ -85,6 +87,8 @@ export class AppUndo {
   #planned: FunctionRecord | null | undefined
   readonly #access: Access
   readonly #old: FunctionRecord
+  /** The newest record that is known, for the settings of an app that is removed. */
+  #last: FunctionRecord
   readonly #name: string
   /** The KV namespaces to restore. */
   readonly #namespaces: Set<string>
@@ -92,12 +96,22 @@ export class AppUndo {
   private constructor(access: Access, old: FunctionRecord, name: string) {
     this.#access = access
     this.#old = old
+    this.#last = old
     this.#name = name
     this.#namespaces = new Set(Object.values(old.bindings.kv))
   }
 
-  static async of(access: Access, source: Source, from: string, to: string): Promise<AppUndo> {
+  static async of(
+    { access, newestFirst }: Job,
+    source: Source,
+    from: string,
+    to: string,
+  ): Promise<AppUndo> {
     const undo = new AppUndo(access, await recordIn(source, access, from), to)
+    if ((await recordAt(access, from)) === null) {
+      const later = newestFirst.filter(({ atMs }) => atMs > source.atMs)
+      undo.#last = (await firstRecordIn(later, access, from)) ?? undo.#old
+    }
     const present = await recordAt(access, to)
     const codeOf = (one: FunctionRecord): string =>
       JSON.stringify([one.code, one.bundle, one.bindings])
@@ -106,7 +120,7 @@ export class AppUndo {
     if (from !== to && present !== null && !present.stopped)
       throw new CommandError('not-empty', `a copy needs a free name, but the function ${to} exists`)
     if (present === null)
-      await checkAddressesAreFree(access, { ...undo.#draftOver(null), name: to })
+      await checkAddressesAreFree(access, { ...undo.#draftOver(undo.#last), name: to })
     undo.notes.push(
       from === to
         ? `${to} gets the code of version ${undo.#old.codeOf}. It stops meanwhile, and its requests wait.`
@@ -242,7 +256,7 @@ export class AppUndo {
       // because the app may have new data by now.
       if (this.#isWritten && present && present.stopped?.is !== 'restoring') return present
       if (this.#planned !== undefined) requireAsPlanned(this.#planned, present)
-      const draft = this.#draftOver(await recordAt(access, this.#old.name))
+      const draft = this.#draftOver(await this.#original())
       const before = present?.stopped
       // The app is not running, so take the restore point at once. That is needed even after an
       // interrupted undo, because other clients may have written to the app's keys and objects.
@@ -271,12 +285,24 @@ export class AppUndo {
     })
   }
 
+  /** A removed app may have got settings and secrets for its next deploy. */
+  async #original(): Promise<FunctionRecord> {
+    const present = await presentOf(this.#access, this.#old.name)
+    if (present.version > 0) return present
+    const last = this.#last
+    return {
+      ...last,
+      settings: { ...without(last.settings, present.secrets), ...present.settings },
+      secrets: { ...without(last.secrets, present.settings), ...present.secrets },
+    }
+  }
+
   /**
    * Returns the record to store: the old code with the app's current settings. A copy under another
    * name also gets its own data, and no port or host names.
    */
-  #draftOver(original: FunctionRecord | null): Draft {
-    const { codeOf: _, ...old } = withSettingsOf(original ?? this.#old, this.#old)
+  #draftOver(original: FunctionRecord): Draft {
+    const { codeOf: _, ...old } = withSettingsOf(original, this.#old)
     if (old.name === this.#name) return old
     const kv = Object.fromEntries(
       Object.entries(old.bindings.kv).map(([binding, id]) => [binding, this.#namespaceFor(id)]),
@@ -295,6 +321,27 @@ export class AppUndo {
   #namespaceFor(id: string): string {
     return this.#old.name === this.#name ? id : `${id}-${this.#name}`
   }
+}
+
+/** A name is either a setting or a secret. */
+function without<T extends object>(variables: T, others: object): T {
+  return Object.fromEntries(
+    Object.entries(variables).filter(([name]) => !Object.hasOwn(others, name)),
+  ) as T
+}
+
+async function firstRecordIn(
+  sources: readonly Source[],
+  access: Access,
+  name: string,
+): Promise<FunctionRecord | null> {
+  for (const source of sources) {
+    const record = await recordIn(source, access, name).catch((error) =>
+      ['not-found', 'unsafe'].includes(error?.code) ? null : Promise.reject(error),
+    )
+    if (record !== null) return record
+  }
+  return null
 }
 
 function isInternal(key: string): boolean {

@@ -1,7 +1,7 @@
 /** Chooses the restore point of an undo without `--at`. */
 import { DELETE_REASONS, kindOfPoint, type PointInfo } from '../../protocol/points.ts'
 import { BEFORE_UNDO } from '../../protocol/undo.ts'
-import type { Wanted } from './wanted.ts'
+import { isWhole, type Wanted } from './wanted.ts'
 
 type Subject = Pick<Wanted, 'kind' | 'from'>
 
@@ -17,7 +17,8 @@ export function defaultPoint(all: readonly PointInfo[], subject: Subject): Point
   const points = all.filter(({ reason }) => !reason.startsWith(BEFORE_UNDO))
   const usual = points.findLast((one) => deletedBy(one) === null)
   if (usual !== undefined && usual.reason !== '') return usual
-  const covers = (one: PointInfo): boolean => nameOf(subject).startsWith(deletedBy(one) ?? '\0')
+  const covers = (one: PointInfo): boolean =>
+    isBeforeDeleteIn(one, subject) && nameOf(subject).startsWith(`${deletedBy(one)}`)
   return (
     points.findLast((one) => one === usual || covers(one)) ??
     points.find((one) => isBeforeDeleteIn(one, subject)) ??
@@ -29,6 +30,7 @@ export function defaultPoint(all: readonly PointInfo[], subject: Subject): Point
 export function isBeforeDeleteIn(point: PointInfo, subject: Subject): boolean {
   const deleted = deletedBy(point)
   const name = nameOf(subject)
+  if (isWhole(subject.kind)) return deleted === name
   return deleted !== null && (name.startsWith(deleted) || deleted.startsWith(name))
 }
 

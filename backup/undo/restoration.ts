@@ -50,6 +50,8 @@ export interface Job {
   readonly frontEnd: FrontEnd
   readonly access: Access
   readonly wanted: Wanted
+  /** All restore points. */
+  readonly newestFirst: readonly Source[]
 }
 
 export class Restoration {
@@ -74,8 +76,7 @@ export class Restoration {
   /** Compares the source with the current state, without changing anything. */
   static async of(job: Job, source: Source): Promise<Restoration> {
     const { kind, from, to } = job.wanted
-    const app =
-      kind === 'app' ? await persistently(() => AppUndo.of(job.access, source, from, to)) : null
+    const app = kind === 'app' ? await persistently(() => AppUndo.of(job, source, from, to)) : null
     const volume =
       kind === 'volume'
         ? await persistently(() => VolumeUndo.of(job.access.client, source, from, to))

@@ -49,9 +49,9 @@ export async function runUndo(
 ): Promise<Outcome> {
   const { signal, openTarget } = frontEnd
   const access = await persistently(() => accessOf(client), { signal })
-  const job = { frontEnd, access, wanted }
-  if (wanted.kind === 'files')
-    await persistently(() => refuseAppState(access, wanted.to), { signal })
+  const newestFirst = points.map((one) => pointSource(client, points, one, signal)).reverse()
+  const job = { frontEnd, access, wanted, newestFirst }
+  if (wanted.kind === 'files') await persistently(() => refuseAppState(access, wanted), { signal })
   if (!isWhole(wanted.kind)) await persistently(() => refuseVolume(client, wanted), { signal })
   if (openTarget) return undoFrom(job, await chooseBackup(client, wanted, openTarget))
   const from = (point: PointInfo): Promise<Outcome> =>
@@ -72,18 +72,30 @@ export async function runUndo(
   })
 }
 
-async function refuseAppState(access: Access, path: string): Promise<void> {
-  const { bucket, key } = pathOf(path)
+/**
+ * Returns the undo of the whole app or volume from the same source, or its plan if that is open.
+ */
+function wholeCommand({ when, targetFlags }: Wanted, kind: 'app' | 'volume', name: string): Text {
+  const whole = { kind, from: name, to: name, targetFlags }
+  if (when === null) return commandAt(whole, null, { 'dry-run': true })
+  return 'id' in when
+    ? commandAt(whole, when.id)
+    : commandAt(whole, null, { at: timeText(when.untilMs) })
+}
+
+async function refuseAppState(access: Access, wanted: Wanted): Promise<void> {
+  const { bucket, key } = pathOf(wanted.to)
   const name = (await functionNames(access)).find((one) => bucketOf(one) === bucket)
   if (name === undefined || !coversAppState(key)) return
   throw new CommandError(
     'unsafe',
     `${bucket} holds the state of the function ${name}, which must be restored whole`,
-    advice`Use: ${onCluster(`undo app ${name}`)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
+    advice`Use: ${wholeCommand(wanted, 'app', name)}. Its R2 objects are under ${bucket}/${R2_PREFIX}`,
   )
 }
 
-async function refuseVolume(client: Client, { kind, to }: Wanted): Promise<void> {
+async function refuseVolume(client: Client, wanted: Wanted): Promise<void> {
+  const { kind, to } = wanted
   const { volumes = [] } = await client.status()
   const found = volumes.find(({ name }) =>
     kind === 'files'
@@ -94,7 +106,7 @@ async function refuseVolume(client: Client, { kind, to }: Wanted): Promise<void>
   throw new CommandError(
     'unsafe',
     `${to} holds a part of the volume ${found.name}, which must be restored whole`,
-    advice`Use: ${onCluster(`undo volume ${found.name}`)}`,
+    advice`Use: ${wholeCommand(wanted, 'volume', found.name)}`,
   )
 }
 

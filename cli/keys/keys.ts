@@ -4,7 +4,6 @@
  */
 
 import pc from 'picocolors'
-import type { PlannedVersions } from '../../backup/undo/planned.ts'
 import { CommandError, EXIT, UsageError } from '../../base/command-error.ts'
 import type {
   BytesLike,
@@ -149,25 +148,34 @@ export async function planDeletion(
     ...examples,
     ...(guard ? [await guard.preview(client, view)] : []),
   ]
-  const remove = (): Promise<number> => deletePlanned(client, key, planned, view)
+  const isPlanned = (item: KvItem): boolean => planned.versionOf(item.key) === item.revision
+  const remove = async (): Promise<number> =>
+    printOutcome(await deleteAdmitted(client, key, isPlanned, view), view)
   const run: Work = () => guard?.run(client, view, remove) ?? remove()
   return { what, value: { deleted }, isMinor: deleted === 0, run }
 }
 
+interface Deleted {
+  readonly deleted: number
+  readonly revision: number
+  /** The keys that were written too late. */
+  readonly kept: readonly Uint8Array[]
+}
+
 /**
- * Deletes only the keys that the user has confirmed, and only if they are unchanged. A range delete
- * would also remove keys that were written while the prompt was waiting.
+ * Deletes only the keys that the user has confirmed, or that the restore point holds. A range
+ * delete would also remove those that were written since.
  */
-async function deletePlanned(
+async function deleteAdmitted(
   client: ShellClient,
   prefix: BytesLike,
-  planned: PlannedVersions,
-  view: View,
-): Promise<number> {
-  const { signal } = view
-  const result = { deleted: 0, revision: 0 }
-  const remove = async ({ key, revision, lease }: KvItem): Promise<void> => {
-    if (!planned.admits(key, revision)) return
+  isAdmitted: (item: KvItem) => boolean,
+  { signal }: View,
+): Promise<Deleted> {
+  const result = { deleted: 0, revision: 0, kept: [] as Uint8Array[] }
+  const remove = async (item: KvItem): Promise<void> => {
+    const { key, revision, lease } = item
+    if (!isAdmitted(item)) return void result.kept.push(key)
     // A key with a lease may be a lock's claim. `delete` fails on a claim, whereas `deleteRange`
     // skips it, so such a key is deleted as a range of one key.
     const step: Step =
@@ -183,7 +191,7 @@ async function deletePlanned(
       { signal },
     )
     if (outcome.succeeded) result.deleted += Number(outcome.revision > 0)
-    else if (outcome.results[0] !== null) planned.keep(key)
+    else if (outcome.results[0] !== null) result.kept.push(key)
     result.revision = Math.max(result.revision, outcome.revision)
   }
   for (let after: Uint8Array | undefined, hasMore = true; hasMore;) {
@@ -191,9 +199,7 @@ async function deletePlanned(
     await Promise.all(items.map(remove))
     ;[after, hasMore] = [items.at(-1)?.key, more]
   }
-  await printDeleted({ ...result, ...planned.json }, view)
-  for (const line of planned.lines) view.remark(line)
-  return EXIT.ok
+  return result
 }
 
 /** Refuses an empty prefix, so that an unset variable in a script does not delete every key. */
@@ -226,29 +232,39 @@ async function guardOf(
 
 /**
  * Runs `remove` for an unconfirmed delete, as in a script. It takes a restore point first, unless
- * no key has the prefix.
+ * no key has the prefix. `remove` gets a revision up to which that point holds all keys, or null.
  */
 export async function afterPoint<T>(
   client: ShellClient,
   deletion: DeletedKeys,
   view: View,
-  remove: () => Promise<T>,
+  remove: (held: number | null) => Promise<T>,
 ): Promise<T> {
   const page = await client
     .listBytes(deletion.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
     // Go on without the list if the user may write these keys, but not read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
-  if (page?.items.length === 0) return remove()
-  return (await guardOf(client, deletion, page?.items ?? [], view)).run(client, view, remove)
+  const held = page?.revision ?? null
+  if (page?.items.length === 0) return remove(held)
+  const guard = await guardOf(client, deletion, page?.items ?? [], view)
+  return guard.run(client, view, (hasPoint) => remove(hasPoint ? held : null))
 }
 
 const deletePrefix: Action<WriteArguments> = async (client, given, view) => {
   const prefix = given.key
   checkPrefix(prefix)
-  const { deleted, revision } = await afterPoint(client, given, view, () =>
-    client.deleteRange({ prefix }, { signal: view.signal }),
-  )
-  await printDeleted({ deleted, revision }, view)
+  const outcome = await afterPoint(client, given, view, async (held) => {
+    if (held !== null) return deleteAdmitted(client, prefix, (item) => item.revision <= held, view)
+    return { ...(await client.deleteRange({ prefix }, { signal: view.signal })), kept: [] }
+  })
+  return printOutcome(outcome, view)
+}
+
+async function printOutcome({ kept, ...result }: Deleted, view: View): Promise<number> {
+  const changed = new (await import('../../backup/undo/planned.ts')).PlannedVersions()
+  for (const key of kept) changed.keep(key)
+  await printDeleted({ ...result, ...changed.json }, view)
+  for (const line of changed.lines) view.remark(line)
   return EXIT.ok
 }
 

@@ -80,12 +80,13 @@ export function setPublic(isPublic: boolean): Run {
         `a prefix is taken literally, and must not end with a star: ${pathText(path)}`,
       )
     const subject = prefix === '' ? `The bucket ${bucket}` : `The prefix ${pathText(path)}`
-    const endsAcls = switchFlag(invocation, 'acls')
+    const endsAcls = !isPublic
     const what = [
       `This requires credentials for ${pathText(path)}.`,
       ...(endsAcls ? ['Each object there loses its ACL public-read.'] : []),
     ]
-    if (!(await mayProceed(invocation, { what, isMinor: !endsAcls }))) return EXIT.ok
+    if (!(await mayProceed(invocation, { what, isMinor: !endsAcls, wasUnasked: true })))
+      return EXIT.ok
     const closed = await withFiles(invocation, 'write', async (client) => {
       if (prefix === '') await callAdmin(client, 'buckets.public', { bucket, isPublic })
       else await callAdmin(client, 'buckets.public-prefix', { ...path, isPublic })
@@ -95,13 +96,11 @@ export function setPublic(isPublic: boolean): Run {
     })
     const isLimited = appPartAt(bucket, prefix) === 'state'
     const value = { bucket, ...(prefix && { prefix }), isPublic, ...(endsAcls && { closed }) }
-    const acls = endsAcls
-      ? `Objects that have lost the ACL public-read: ${closed}.`
-      : 'An object that was stored with the ACL public-read stays public, unless you add --acls.'
+    const acls = closed ? ` Objects that have lost the ACL public-read: ${closed}.` : ''
     return report(invocation, value, [
       isPublic
         ? `${subject} is public: anybody who reaches an S3 port may read its objects.`
-        : `${subject} is private. ${acls}`,
+        : `${subject} is private.${acls}`,
       ...(isPublic && isLimited
         ? [`In a function's bucket, that holds only for the R2 objects, under ${R2_PREFIX}`]
         : []),

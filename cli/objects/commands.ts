@@ -59,9 +59,9 @@ export const BUCKET: CommandGroup = {
     },
     {
       usage: 'bucket private <path>',
-      help: 'require credentials for BUCKET or BUCKET/PREFIX again',
+      help: 'require credentials for BUCKET or BUCKET/PREFIX again, also for objects with a public ACL',
       flags: {
-        acls: 'also take the ACL public-read from each object there',
+        acls: 'take the ACL public-read from each object there, which is the default',
         ...DESTRUCTIVE,
         ...CLIENT,
       },

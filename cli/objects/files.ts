@@ -106,14 +106,19 @@ const removeFolder: Run = async (invocation) => {
       `--recursive takes BUCKET or BUCKET/FOLDER/, but ${pathText(path)} does not end with /`,
     )
   }
-  const planned =
-    isAsked(invocation) || switchFlag(invocation, 'dry-run') ? new PlannedVersions() : null
+  const isPlanned = isAsked(invocation) || switchFlag(invocation, 'dry-run')
+  let planned = isPlanned ? new PlannedVersions() : null
   const [guard, plan] = await withFiles(invocation, 'write', async (client, view) => {
     const ofApp = await appWarningAt(client, path)
     const deletion = await deletionAt(client, path, ofApp.length > 0)
     const guard = new DeleteGuard(deletion, switchFlag(invocation, 'without-point'))
     if (planned === null) {
       for (const line of ofApp) warn(invocation.io, line)
+      // The restore point holds what is listed before it, but perhaps not a later upload.
+      if (await guard.expectsPoint(client, view)) {
+        planned = new PlannedVersions()
+        await planRemoval(client, path, planned)
+      }
       return [guard, null] as const
     }
     const { what, ...rest } = await planRemoval(client, path, planned)

@@ -52,7 +52,7 @@ export const salvage: Run = (invocation) => {
               .filter(({ name }) => lost.some(({ bucket }) => bucket === volumeBucketOf(name)))
               .map(
                 ({ name }) =>
-                  advice`The volume ${name} has lost a part of its data. While its primary runs, copy the files with the program's own means. Otherwise go back to a point, or with --from to a backup: ${onCluster(`undo volume ${name}`)}`,
+                  advice`The volume ${name} has lost a part of its data. Its primary repairs that, also if you start \`run\` there again. Otherwise see what a point, or with --from a backup, brings back: ${onCluster(`undo volume ${name} --dry-run`)}`,
               ),
           ]
     if (offers.length === 0) {

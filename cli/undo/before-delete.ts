@@ -55,17 +55,17 @@ export class DeleteGuard {
   async run<T>(
     client: ShellClient,
     view: Pick<View, 'confirm' | 'signal' | 'remark'>,
-    remove: () => Promise<T>,
+    remove: (hasPoint: boolean) => Promise<T>,
   ): Promise<T> {
     const preview = this.#preview
-    if (preview?.hasPoint === false) return remove()
+    if (preview?.hasPoint === false) return remove(false)
     const taken = await this.#ask(client, view, preview !== null, false)
     if (!taken.hasPoint && preview !== null && (await view.confirm?.([taken.text])) === false)
       throw new CommandError('not-confirmed', '"yes" was not typed, so nothing was changed')
     const isTold = preview !== null || taken.isOff
     const lines = taken.hasPoint ? this.#undoLines(taken) : isTold ? [] : [taken.text]
     try {
-      return await remove()
+      return await remove(taken.hasPoint)
     } catch (error) {
       if (REFUSALS.includes(failureOf(error).code)) lines.length = 0
       throw error

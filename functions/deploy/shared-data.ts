@@ -50,7 +50,7 @@ export function missingKeeperNote(
   others: readonly Version[],
 ): Text | null {
   if (others.some(({ name }) => name === keeper)) return null
-  return advice`Calls to the ${storeText(kept)} fail, because its keeper is removed. Deploy ${keeper} again, or run: ${onCluster(`undo app ${keeper}`)}`
+  return advice`Calls to the ${storeText(kept)} fail, because its keeper is removed. Deploy ${keeper} again, or see how to get it back: ${onCluster(`undo app ${keeper} --dry-run`)}`
 }
 
 /** Throws UsageError if a queue would get a second consumer. */

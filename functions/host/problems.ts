@@ -59,7 +59,7 @@ function withoutKeeper(
       .filter(({ keeper }) => !functions.has(keeper) && !unsigned.has(keeper))
       .map(
         ({ kept, keeper }) =>
-          `The function ${name} keeps failing: its ${storeText(kept)} is kept by ${keeper}, which is removed. Deploy that again, or run \`raft-p2p undo app ${keeper}\`.`,
+          `The function ${name} keeps failing: its ${storeText(kept)} is kept by ${keeper}, which is removed. Deploy that again, or see \`raft-p2p undo app ${keeper} --dry-run\`.`,
       ),
   )
 }

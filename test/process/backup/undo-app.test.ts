@@ -143,6 +143,18 @@ step('a removed app returns with its secret, also after a rotation', async () =>
   assert.is(await app.until('secret', undefined, 'ledger'), 'new')
 })
 
+step('a removed app gets its newest secret, and not that of the point', async () => {
+  const { id } = JSON.parse(await app.raft('points', 'take', '--json'))
+  await app.setSecret('SECRET', 'newer', 'ledger')
+  await app.raft('functions', 'remove', 'ledger')
+  await app.raft('undo', 'app', 'ledger', '--at', `${id}`)
+  assert.is(await app.until('secret', undefined, 'ledger'), 'newer')
+  await app.raft('functions', 'remove', 'ledger')
+  await app.setSecret('SECRET', 'new', 'ledger')
+  await app.raft('undo', 'app', 'ledger', '--at', `${id}`)
+  assert.is(await app.until('secret', undefined, 'ledger'), 'new')
+})
+
 step('an idle app causes no points', async () => {
   await app.raft('config', 'set', 'restore-points=1s:1m')
   await eventually('five seconds without a point', async () => {

@@ -230,6 +230,31 @@ test('the plan of an undo says that a file becomes public again', async () => {
   assert.match(await cluster.run(`undo files bucket/acl/ --at ${id}`), 'Anybody can read 1 file')
 })
 
+test('beside a writer, the printed undo brings back all that a script has deleted', () =>
+  asAdmin(cluster.n(1), async (admin) => {
+    const kinds = {
+      'del --prefix busy/': (name: string) => admin.put(`busy/${name}`, 'x'),
+      'files rm --recursive bucket/busy/': (name: string) =>
+        admin.files.put('bucket', `busy/${name}`, 'x'),
+    }
+    for (const [line, write] of Object.entries(kinds)) {
+      let count = 0
+      let isDone = false
+      await write('first')
+      const writing = (async () => {
+        while (!isDone) await write(`${count++}`)
+      })()
+      const { stderr } = await raft([...line.split(' '), '--data', `${cluster.n(1).options.data}`])
+      isDone = true
+      await writing
+      await cluster.run(/To undo this: .*(undo .*)/.exec(stderr)?.[1] ?? stderr)
+      const left = line.startsWith('del')
+        ? admin.list('busy/')
+        : admin.files.list('bucket', { prefix: 'busy/' })
+      assert.is((await Array.fromAsync<unknown>(left)).length, count + 1, line)
+    }
+  }))
+
 test('a lease that has gained a key since the plan stays', () =>
   asAdmin(cluster.n(1), async (admin) => {
     const { lease } = await admin.grantLease(600_000)

@@ -89,7 +89,7 @@ test('public ACLs, a link to a file and a link to the dashboard can each be ende
       headers: { 'x-amz-acl': 'public-read' },
     })
   const readable = () => Promise.all(paths.map((path) => statusOf(proxy.s3 + path)))
-  await said('bucket private photos/a/ --acls')
+  await said('bucket private photos/a/')
   assert.equal(await readable(), [403, 200])
   assert.match(await said('bucket private photos --acls'), 'public-read: 1.')
   assert.equal(await readable(), [403, 403])

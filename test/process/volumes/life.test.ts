@@ -134,7 +134,7 @@ mounted('an undo goes back on every machine, and can be undone', async () => {
   assert.equal(await first.ask('/tree'), after)
   await ok(first, 'put other value')
   await refused(first, 'undo keys volumes/notes/', 'undo volume notes')
-  await refused(first, 'undo files vol-notes', 'undo volume notes')
+  await refused(first, 'undo files vol-notes --at 1', 'undo volume notes --at 1')
   await at(first, 'undo keys v --at 1')
   assert.equal(await first.ask('/tree'), after)
 

@@ -126,7 +126,7 @@ mounted('a copy that cannot repair the cluster is left as it is', async () => {
   const before = contentsOf(first)
   await LOSSES['file of the log'](first)
   first.start()
-  await first.says('go back with `undo volume notes`')
+  await first.says('see `undo volume notes --dry-run`')
   await first.run.stop()
   assert.equal(contentsOf(first), before)
 })

@@ -51,4 +51,14 @@ test("an undo defaults to a delete's point only if that has deleted its subject"
   )
 })
 
+test("the point before an app's removal is not that of another app with a longer name", () => {
+  const points = ['', 'before the delete of app api'].map(
+    (reason, id) => ({ id, reason }) as PointInfo,
+  )
+  assert.equal(
+    ['api', 'api2', 'ap'].map((from) => defaultPoint(points, { kind: 'app', from })?.id),
+    [1, 0, 0],
+  )
+})
+
 test.run()

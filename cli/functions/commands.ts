@@ -31,8 +31,9 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'host NAME,...': 'serve it at the root of these host names on the shared port',
       ...PROJECT,
       'keep-running':
-        "start it without a request, and never stop it when idle, as a server's timers need",
-      'no-keep-running': 'turn --keep-running off; later versions keep either choice',
+        'start it without a request, and never stop it when idle (default for a server)',
+      'no-keep-running':
+        'let it sleep when idle, which stops its timers; later versions keep either choice',
       'share-with NAME':
         'use the D1 databases and R2 buckets of the function NAME where their names match; `none` gives it its own',
       'without-point': 'take no restore point before a Durable Object class is deleted',

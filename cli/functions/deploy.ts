@@ -16,6 +16,7 @@ import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import type { Access } from '../../functions/serving/access.ts'
 import { needsRoot } from '../../functions/store/page-urls.ts'
+import { isKeptRunning } from '../../functions/store/record.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
 import { pastable } from '../../options/data-flag.ts'
 import {
@@ -134,7 +135,7 @@ export const deploy: Run = async (invocation) => {
           )),
       ...engineNote(record),
       ...recognisedNote(plan),
-      ...(record.keepsRunning
+      ...(isKeptRunning(record)
         ? [isServer(record.bindings.workerd) ? KEPT_ONCE : KEPT_ON_EACH]
         : []),
       ...(needsAddress ? await portAdvice(invocation, access, record.name) : []),
@@ -199,7 +200,7 @@ async function choicesOf(invocation: Invocation): Promise<Choices> {
   return {
     ...(await triggersOf(invocation)),
     ...(switchFlag(invocation, 'keep-running') && { keepsRunning: true }),
-    ...(switchFlag(invocation, 'no-keep-running') && { keepsRunning: undefined }),
+    ...(switchFlag(invocation, 'no-keep-running') && { keepsRunning: false }),
     ...(owningApp !== null && { shareWith: owningApp === NONE ? null : owningApp }),
     ...(port !== null && { port: port === NONE ? null : portOfFlag(port, 1) }),
     ...(host !== null && { hosts: host === NONE ? [] : hostsOfFlag(host) }),

@@ -26,7 +26,7 @@ import {
   noVariable,
 } from '../../functions/deploy/variables.ts'
 import { type Access, accessOf } from '../../functions/serving/access.ts'
-import { type FunctionRecord, stoppedText } from '../../functions/store/record.ts'
+import { type FunctionRecord, isKeptRunning, stoppedText } from '../../functions/store/record.ts'
 import {
   addVersion,
   functionNames,
@@ -264,7 +264,7 @@ function summaryOf(record: FunctionRecord | null): Text {
     ...hosts,
     ...crons.map(({ text }) => `at ${text}`),
     watch && `on changes of ${watch}`,
-    record.keepsRunning && 'keeps running',
+    isKeptRunning(record) && 'keeps running',
     record.retries && `retries ${record.retries}`,
     ...Object.entries(settings).map(([key, value]) => `${key}=${JSON.stringify(value)}`),
     ...Object.keys(secrets).map((key) => `${key}=[secret]`),

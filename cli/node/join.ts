@@ -222,8 +222,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   ending.attach(() => node.stop())
   if (options.functions) {
     const listen = options.functions === true ? { host: options.listen.host } : options.functions
-    const keepsServers = options.functionsIdleMs === 0
-    void serveBeside(node, { listen, flags: functionFlags, keepsServers, log }).then(() => {
+    void serveBeside(node, { listen, flags: functionFlags, log }).then(() => {
       isOpening = false
     })
   }

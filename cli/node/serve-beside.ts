@@ -27,8 +27,6 @@ export interface Beside {
   readonly listen: { readonly host: string; readonly port?: number }
   /** Further flags of `serve`. */
   readonly flags: readonly string[]
-  /** Whether `flags` set the idle time to 0. */
-  readonly keepsServers: boolean
   readonly log: Log
 }
 
@@ -52,7 +50,7 @@ export function serveFlags(options: NodeOptions): string[] {
  * when the port is open, or the first attempt to open it has failed.
  */
 export async function serveBeside(node: LocalNode, beside: Beside): Promise<void> {
-  const { listen, keepsServers, log } = beside
+  const { listen, log } = beside
   const host = new HostProcess(node.directory, beside)
   // `beforeStop` is set before the first `await`, because `--stay-left` wraps it right after this
   // call.
@@ -79,7 +77,6 @@ export async function serveBeside(node: LocalNode, beside: Beside): Promise<void
   const placeholder = new Placeholder({
     connect: () => node.client(),
     url,
-    keepsServers,
     needed: wake,
   })
   server.on('connection', wake)

@@ -46,7 +46,7 @@ export interface DeployOptions extends AppChangeOptions {
   readonly crons?: readonly string[] | undefined
   /** The prefix of the keys whose changes the app gets. */
   readonly watch?: string | null | undefined
-  /** Whether it also runs without requests. */
+  /** Whether it also runs without requests. By default only a server does. */
   readonly keepRunning?: boolean | undefined
   /** The app whose databases and buckets this one uses. */
   readonly shareWith?: string | null | undefined

@@ -312,6 +312,6 @@ async function choicesOf(options: DeployOptions): Promise<Choices> {
     ...(port !== undefined && { port }),
     ...(watch !== undefined && { watch }),
     ...(shareWith !== undefined && { shareWith }),
-    ...(keepRunning !== undefined && { keepsRunning: keepRunning || undefined }),
+    ...(keepRunning !== undefined && { keepsRunning: keepRunning }),
   }
 }

@@ -10,7 +10,6 @@ import type { Loss } from '../../protocol/status.ts'
 import { type Plan, planOf } from '../build/project/plan.ts'
 import { type Code, codeFor, projectOf } from '../build/project/project.ts'
 import type { Kind } from '../build/project/recognise.ts'
-import { hostsOf } from '../host/presence.ts'
 import type { Access } from '../serving/access.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { presentOf, unsignedWarning } from '../store/versions.ts'
@@ -87,11 +86,6 @@ async function buildOf(
   return { plan, early: await earlyCode(plan, engine) }
 }
 
-async function keepsAllServers(access: Access): Promise<boolean> {
-  const hosts = await hostsOf(access)
-  return hosts.length > 0 && hosts.every((host) => host.keepsServers)
-}
-
 export async function planDeploy(
   access: Access,
   { build, ...source }: BuiltApp,
@@ -111,9 +105,6 @@ export async function planDeploy(
   const project = withOrigin(projectOf(searched.plan, searched.code, present.bindings, kept), plan)
   const unsigned = present.version === 0 ? await unsignedWarning(access, plan.name) : null
   warn([...replacement, ...project.warnings])
-  const { keepsRunning } = { ...present, ...choices }
-  if (project.timersWarning && !keepsRunning && !(await keepsAllServers(access)))
-    warn([project.timersWarning])
   warn(searched.warnings)
   warn(droppedSettings(present, project, choices))
   const pause = await pauseWarning(client, present)

@@ -21,7 +21,7 @@ import { redactorOf } from '../serving/redaction.ts'
 import type { Running, RunningEvents } from '../serving/running.ts'
 import { loadBlob } from '../store/blobs.ts'
 import { lastStarted, noteStarted } from '../store/last-started.ts'
-import { engineOf, type FunctionRecord, stoppedText } from '../store/record.ts'
+import { engineOf, type FunctionRecord, isKeptRunning, stoppedText } from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isServer, isStateful } from '../store/workerd-bindings.ts'
 import { LEASE_ENDED, type WorkerdEngine } from '../workerd/engine.ts'
@@ -527,10 +527,8 @@ export class DeployedFunction {
     })
   }
 
-  #isKept({ keepsRunning, bindings }: FunctionRecord): boolean {
-    const { isDrill, idleMs } = this.#parts
-    const isNeverIdle = idleMs === Number.POSITIVE_INFINITY
-    return !isDrill && (keepsRunning === true || (isNeverIdle && isServer(bindings.workerd)))
+  #isKept(record: FunctionRecord): boolean {
+    return !this.#parts.isDrill && isKeptRunning(record)
   }
 
   /** Whether the version is kept running, and its backoff is over. */

@@ -135,8 +135,7 @@ export class FunctionHost {
     )
     const url = await this.#router.listen(address)
     const hasWorkerd = typeof findWorkerd() === 'string'
-    const keepsServers = this.#parts.idleMs === Number.POSITIVE_INFINITY
-    void this.#followAlways({ node, url, hasWorkerd, keepsServers }, entrance)
+    void this.#followAlways({ node, url, hasWorkerd }, entrance)
     return url
   }
 

@@ -21,8 +21,6 @@ export interface PlaceholderParts {
   readonly connect: () => Promise<Client>
   /** The URL of the shared port. */
   readonly url: string
-  /** Whether the host will keep every server running. */
-  readonly keepsServers: boolean
   /** It is called when there is work for a host, and must call `retire`. */
   readonly needed: () => void
 }
@@ -106,8 +104,8 @@ export class Placeholder {
     searching.abort()
     const { name: node } = await client.status()
     const hasWorkerd = typeof findWorkerd() === 'string'
-    const { url, keepsServers } = this.#parts
-    const presence = { node, url, hasWorkerd, keepsServers, functions: {} }
+    const { url } = this.#parts
+    const presence = { node, url, hasWorkerd, functions: {} }
     const revision = await announce(access, presence, lease)
     // The watch would miss a function that was stored after the earlier listing and before that
     // revision, so list the functions again.

@@ -13,8 +13,6 @@ export interface Presence {
   readonly url: string
   /** Whether the host can run functions on workerd. */
   readonly hasWorkerd: boolean
-  /** Whether the host keeps every server running, because its idle time is 0. */
-  readonly keepsServers: boolean
   /** The status of each function, by name. */
   readonly functions: Readonly<Record<string, FunctionStatus>>
 }

@@ -13,7 +13,7 @@ import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
 import { decrypt, encrypt } from './cipher.ts'
-import type { Engine, WorkerdBindings } from './workerd-bindings.ts'
+import { type Engine, isServer, type WorkerdBindings } from './workerd-bindings.ts'
 
 export type Variables = Readonly<Record<string, string>>
 
@@ -134,8 +134,8 @@ export interface FunctionRecord {
   /** The `HOST:PORT` on its own machine that it may reach on workerd. */
   readonly allowed?: readonly string[] | undefined
   readonly memoryMb?: number | undefined
-  /** It starts without a request, and is never stopped as idle. */
-  readonly keepsRunning?: true | undefined
+  /** The owner's choice, if there is one. See `isKeptRunning`. */
+  readonly keepsRunning?: boolean | undefined
   readonly deployedAt: string
   /** While it is set, no host runs the function. */
   readonly stopped?: Stopped | undefined
@@ -180,6 +180,11 @@ export function withSettingsOf(present: FunctionRecord, earlier: FunctionRecord)
   const { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning } = present
   const kept: Kept = { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning }
   return { ...earlier, ...kept }
+}
+
+/** Whether it starts without a request, and is never stopped as idle. A server may have timers. */
+export function isKeptRunning({ keepsRunning, bindings }: FunctionRecord): boolean {
+  return keepsRunning ?? isServer(bindings.workerd)
 }
 
 export function engineOf({ bindings }: Pick<FunctionRecord, 'bindings'>): Engine {

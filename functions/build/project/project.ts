@@ -36,7 +36,7 @@ import type { Config } from './config.ts'
 import type { Plan } from './plan.ts'
 import { bundleForWorkerd, workerdSource } from './workerd-bundle.ts'
 
-export interface Project extends Pick<Code, 'timersWarning'> {
+export interface Project {
   readonly name: string
   readonly path: string
   /** Null for a module without a wrangler file. */
@@ -53,8 +53,6 @@ export interface Code {
   /** It is absent for a module without a wrangler file on the built-in engine. */
   readonly compatibility?: Compatibility
   readonly warnings: readonly Text[]
-  /** A warning that applies only if the app is not kept running. */
-  readonly timersWarning?: string | undefined
 }
 
 /**
@@ -119,7 +117,7 @@ export function projectOf(
   kept: Classes | null = null,
 ): Project {
   const { name, path, config, configError } = plan
-  const { source, compatibility, timersWarning } = code
+  const { source, compatibility } = code
   // If the wrangler file is broken, the deploy must not silently drop the bindings that the
   // function has.
   if (configError !== undefined && hasBindings(deployed)) throw configError
@@ -153,7 +151,7 @@ export function projectOf(
   const stored = fitsInRecord(code)
     ? { code: source.code, bundle: null, bindings }
     : { code: '', bundle: addBlob(blobs, packSource(source)), bindings }
-  return { name, path, config, source, stored, blobs, warnings, timersWarning }
+  return { name, path, config, source, stored, blobs, warnings }
 }
 
 function hasBindings({ vars, kv, assets, workerd }: Bindings): boolean {

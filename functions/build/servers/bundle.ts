@@ -26,14 +26,12 @@ import { MAIN, type Program, programModule, programOf } from './program.ts'
 import type { Server } from './server.ts'
 import { insidePath } from './sources.ts'
 import { unrunStarts } from './starts.ts'
-import { timersWarning } from './timers.ts'
 import { findUnsupported } from './unsupported.ts'
 
 interface ServerCode {
   readonly source: Source
   readonly compatibility: Dated
   readonly warnings: readonly Text[]
-  readonly timersWarning: string | undefined
 }
 
 /** Express, Fastify and view engines generate code while they run, as their own runtimes allow. */
@@ -44,7 +42,7 @@ const FLAGS = [
 ]
 
 const STATE_WARNING =
-  'a server runs on one node at a time, to which the others pass its requests. Its variables are lost with that node, at a deploy, and when it sleeps (by default after 5 idle minutes, unless it is kept running)'
+  'a server runs on one node at a time, to which the others pass its requests. Its variables are lost with that node, and at a deploy'
 
 const PROGRAM = 'program.js'
 const ADAPTER = 'adapter.js'
@@ -90,7 +88,6 @@ export async function serverCode(
     source,
     compatibility: { date: WORKERD_DATE, flags: FLAGS },
     warnings: [...warnings],
-    timersWarning: timersWarning(program.sources),
   }
 }
 

@@ -18,7 +18,7 @@ async function counterWith(idle: string): Promise<AppNode> {
   const [app] = (await startApps([{ args: ['--functions-idle', idle, '--dht', 'off'] }])) as [
     AppNode,
   ]
-  await app.raft('deploy', 'count', writeFiles(temporaryDirectory(), FILES))
+  await app.raft('deploy', 'count', writeFiles(temporaryDirectory(), FILES), '--no-keep-running')
   assert.is(await app.ask('', 'count'), 1)
   return app
 }

@@ -101,22 +101,12 @@ test('an app that is kept running is not stopped as idle, on either engine', asy
   assert.equal(app.instancePids, pids)
 })
 
-test('--functions-idle 0 starts a server without a request', async () => {
-  const [app] = (await startApps([{ ...BUILD, args: ['--functions-idle', '0'] }])) as [AppNode]
+test('by default a server starts without a request', async () => {
+  const [app] = (await startApps([BUILD])) as [AppNode]
   await app.raft('deploy', 'timers', serverOf(TIMERS))
   await nextRun([app], new Set())
   assert.not.match(app.log, 'visited')
   assert.is(await app.ask('', 'timers'), 1)
-})
-
-test('deploy does not advise the setting where --functions-idle 0 does the same', async () => {
-  const [app] = (await startApps([{ args: ['--functions-idle', '0'] }])) as [AppNode]
-  // The first deploy meets the node's placeholder, and the second one its host.
-  for (const name of ['first', 'second']) {
-    const { code, stderr } = await app.attempt(['deploy', name, serverOf(TIMERS)])
-    assert.is(code, 0, stderr)
-    assert.not.match(stderr, '--keep-running')
-  }
 })
 
 test('a drill starts a server only for a request', async () => {

@@ -147,19 +147,6 @@ test('a package that writes files is named', async () => {
   assert.match(warnings, 'the package store writes files')
 })
 
-test('timers bring up the setting, unless the app has it', async () => {
-  const folder = writeFiles(temporaryDirectory(), {
-    'server.js': `require('http'); setInterval(() => {}, 1e6); ${serving('1')}`,
-  })
-  assert.match(
-    (await deployed(app, 'timers', folder)).stderr,
-    /server.js:1: timers .*--keep-running/,
-  )
-  const { code, stderr } = await app.attempt(['deploy', 'timers', folder, '--keep-running'])
-  assert.is(code, 0, stderr)
-  assert.not.match(stderr, '--keep-running')
-})
-
 test('a value beyond ASCII in _headers is named, and its pages are served', async () => {
   const folder = writeFiles(temporaryDirectory(), {
     'index.html': 'page',

@@ -13,7 +13,6 @@ function hostAt(url: string, hasPort: boolean) {
     node: url,
     url,
     hasWorkerd: true,
-    keepsServers: false,
     functions: { app: { version: 1, failed: null, urls, problems } },
   }
 }

@@ -11,9 +11,7 @@ import { metadataWarnings } from '../../../../functions/build/servers/decorators
 import { launchWarnings } from '../../../../functions/build/servers/launch.ts'
 import { packageWarnings } from '../../../../functions/build/servers/package-warnings.ts'
 import { programOf } from '../../../../functions/build/servers/program.ts'
-import { Sources } from '../../../../functions/build/servers/sources.ts'
 import { unrunStarts } from '../../../../functions/build/servers/starts.ts'
-import { timersWarning } from '../../../../functions/build/servers/timers.ts'
 import { findUnsupported } from '../../../../functions/build/servers/unsupported.ts'
 import { type ProjectFiles, writeFiles } from '../../../support/project-files.ts'
 
@@ -262,29 +260,6 @@ test('a broken module that may never be loaded does not stop a deploy', async ()
     'jobs/old.js': "require('gone')",
   })
   assert.match(`${program.warnings}`, /left out: .*jobs\/old.js.*"gone"/)
-})
-
-test('timers count if they repeat', () => {
-  for (const [code, repeats] of [
-    ['setInterval(tick, 1)', true],
-    ['function tick() { work(); setTimeout(tick, 1) }', true],
-    ['setTimeout(async function tick() { setTimeout(tick, 1) })', true],
-    ['const tick = async (): Promise<void> => {\n setTimeout(() => tick(), 1)\n}', true],
-    ['const arm = () => setTimeout(() => { work(); arm() }, 1)', true],
-    ['class A { poll() { setTimeout(this.poll.bind(this), 1) } }', true],
-    ['while (true) { await sleep(1) }', true],
-    ['// setInterval(tick, 1)', false],
-    ['function tick() {}\nsetTimeout(tick, 1)', false],
-    ['const wait = (ms) => new Promise((done) => setTimeout(done, ms))\nwait(1)', false],
-    ['function close() { setTimeout(() => server.close(), 1) }', false],
-  ] as const) {
-    const sources = new Sources()
-    sources.own.set('a.ts', code)
-    sources.ofPackages.set('/node_modules/limiter/a.js', 'setInterval(sweep, 1)')
-    assert.is(/^a.ts:1: .*--keep-running$/.test(`${timersWarning(sources)}`), repeats, code)
-    sources.ofPackages.set('/node_modules/node-cron/a.js', '')
-    assert.match(`${timersWarning(sources)}`, 'the jobs of node-cron')
-  }
 })
 
 test("Fastify's log file counts as a write", () => {

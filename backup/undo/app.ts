@@ -54,13 +54,13 @@ import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
 import { isDatabaseFile } from '../../node/state/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import type { ObjectPath } from '../../options/object-paths.ts'
+import { SYSTEM_PREFIX } from '../../protocol/alarm-index.ts'
 import { ASSETS_BUCKET } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import type { Pass } from './differences.ts'
 import { type AppFiles, renewVersions, restoreFiles } from './files.ts'
 import { restoreKeys } from './keys.ts'
 import { ABSENT } from './planned.ts'
-import type { Job } from './restoration.ts'
 import type { Source } from './sources.ts'
 
 /** The error codes with which a request or a wait fails when the app's deploy lock is lost. */
@@ -102,7 +102,7 @@ export class AppUndo {
   }
 
   static async of(
-    { access, newestFirst }: Job,
+    { access, newestFirst }: { readonly access: Access; readonly newestFirst: readonly Source[] },
     source: Source,
     from: string,
     to: string,
@@ -177,7 +177,8 @@ export class AppUndo {
     const whole = (name: string): ObjectPath => ({ bucket: bucketOf(name), key: '' })
     const note: AppFiles['note'] = (kind, key, version) => {
       tally.note(kind, key, !isInternal(key))
-      if (kind === 'same' || !isDatabaseFile(key)) return
+      // workerd writes its index of alarms by itself, also while the app does nothing.
+      if (kind === 'same' || !isDatabaseFile(key) || key.startsWith(SYSTEM_PREFIX)) return
       tally.isOpaque = true
       const file = version === ABSENT ? null : databaseFileOf(key)
       if (file && tally.lacks(file)) tally.databases.set(file.folder, file)

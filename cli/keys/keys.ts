@@ -241,7 +241,13 @@ export async function afterPoint<T>(
   remove: (held: number | null) => Promise<T>,
 ): Promise<T> {
   const page = await client
-    .listBytes(deletion.key, { keysOnly: true, limit: LOOKED_AT_MAX, signal: view.signal })
+    // With a bound, the page names its revision.
+    .listBytes(deletion.key, {
+      keysOnly: true,
+      from: deletion.key,
+      limit: LOOKED_AT_MAX,
+      signal: view.signal,
+    })
     // Go on without the list if the user may write these keys, but not read them.
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
   const held = page?.revision ?? null

@@ -217,6 +217,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'volumes/log/readable.ts#readableParts': 'lists keys and files, and decodes none',
   'volumes/program/environment.ts#isShellName': 'tests a name with one pattern',
   'cli/locks/watchdog.ts': 'reads what its own `lock` has written',
+  'functions/store/record.ts#isKeptRunning': 'tests two fields of a record',
   'cli/run/namespace.ts': 'reads a variable that `run --service` has written',
   'functions/workerd/binary.ts#isLastReleaseWorkerd':
     'compares the version of an installed package',

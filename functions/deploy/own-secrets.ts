@@ -179,8 +179,7 @@ function planWithout(plan: Plan, keys: ReadonlySet<string>): Plan {
     manifest: { ...manifest, files: Object.fromEntries(kept) },
     blobs: blobs.filter(({ hash }) => hashes.has(hash)),
   }
-  const warnings = plan.warnings.filter((one) => !keys.has(`/${lookalikeIn(one)}`))
-  return { ...plan, assetFiles, warnings }
+  return { ...plan, assetFiles }
 }
 
 function codeWithout(code: Code, keys: ReadonlySet<string>): Code {

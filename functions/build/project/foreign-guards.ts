@@ -1,12 +1,14 @@
 /**
  * Finds the files in which other web servers restrict access, such as `.htaccess`. None of them has
- * an effect here, so the deploy stops if one is meant to protect a published file (rule 68).
+ * an effect here, so a file that Apache would deny stays out. The others stop the deploy if they
+ * are meant to protect a published file (rule 68).
  */
 
-import { basename, dirname, join } from 'node:path'
+import { basename, join, relative } from 'node:path'
 import { UsageError } from '../../../base/command-error.ts'
-import { denialOf, type Scope, scopesIn } from './htaccess.ts'
+import { denialOf, htaccessAt } from './htaccess.ts'
 import { linesOf, projectText } from './project-text.ts'
+import type { Secret } from './secret-files.ts'
 import { tableOf } from './wrangler-file.ts'
 
 interface Platform {
@@ -45,16 +47,14 @@ export function checkForeignGuards(
   guards: readonly string[],
   published: readonly string[],
 ): string[] {
-  const ofApache = new Set(guards.filter((guard) => basename(guard) === HTACCESS))
-  const warnings = guards
-    .filter((guard) => !ofApache.has(guard))
+  return guards
+    .filter((guard) => basename(guard) !== HTACCESS)
     .flatMap((guard) => {
       const prefix = guard.slice(0, -basename(guard).length)
       const below = published.filter((name) => name.startsWith(prefix) && name !== guard)
       const paths = below.map((name) => `/${name.slice(prefix.length)}`)
       return checkPlatformFile(join(directory, guard), paths)
     })
-  return [...warnings, ...checkHtaccess(directory, ofApache, published)]
 }
 
 /** `paths` are those of the published files. Returns warnings, and throws CommandError. */
@@ -88,31 +88,38 @@ function hasKey(table: unknown, key: string): boolean {
   return Object.keys(Object(table)).some((one) => one.toLowerCase() === key)
 }
 
-function checkHtaccess(
+/** Returns the files that an `.htaccess` among the `guards` denies. Throws CommandError. */
+export function deniedAmong(
   directory: string,
-  guards: ReadonlySet<string>,
-  published: readonly string[],
-): string[] {
-  const known = new Map<string, readonly Scope[]>()
-  const scopesOf = (folder: string): readonly Scope[] => {
-    const guard = join(folder, HTACCESS)
-    const scopes = known.get(folder) ?? [
-      ...(folder === '.' ? [] : scopesOf(dirname(folder))),
-      ...(guards.has(guard) ? scopesIn(join(directory, guard)) : []),
-    ]
-    known.set(folder, scopes)
-    return scopes
+  guards: readonly string[],
+  names: readonly string[],
+): Map<string, Secret> {
+  const files = guards
+    .filter((guard) => basename(guard) === HTACCESS)
+    .map((guard) => ({
+      folder: guard.slice(0, -HTACCESS.length),
+      ...htaccessAt(join(directory, guard)),
+    }))
+    .sort((a, b) => a.folder.length - b.folder.length)
+  const denied = new Map<string, Secret>()
+  for (const name of names) {
+    const above = files.filter(({ folder }) => name.startsWith(folder))
+    const line =
+      denialOf(
+        basename(name),
+        above.flatMap(({ scopes }) => scopes),
+      ) ??
+      above.flatMap(({ folder, refusals }) =>
+        refusals.filter(({ covers }) => covers(name, folder)),
+      )[0]?.line
+    // A pattern in .assetsignore may be meant for other files, so only the exact name counts.
+    if (line)
+      denied.set(name, {
+        what: `denied by ${relative(directory, line.place)}`,
+        certainty: 'likely',
+      })
   }
-  const warnings = new Map<string, string>()
-  for (const name of published.filter((one) => !guards.has(one))) {
-    const denial = denialOf(basename(name), scopesOf(dirname(name)))
-    if (denial === undefined) continue
-    const { place } = denial.line
-    if (!denial.isBoilerplate) throw unguarded(place, `${HTACCESS} is not supported`, name)
-    if (!warnings.has(place))
-      warnings.set(place, `${place} has no effect, so ${name} is public: list it in .assetsignore`)
-  }
-  return [...warnings.values()]
+  return denied
 }
 
 /**
@@ -131,9 +138,9 @@ export function mayCover(pattern: string, paths: readonly string[]): boolean {
 }
 
 /** The error never quotes the line, which may hold a password. */
-export function unguarded(place: string, why: string, exposed = 'the files'): UsageError {
+export function unguarded(place: string, why: string): UsageError {
   return new UsageError(
-    `${place} restricts access, but ${why}, so ${exposed} would be public`,
+    `${place} restricts access, but ${why}, so the files would be public`,
     HOW_TO_GUARD,
   )
 }

@@ -9,17 +9,14 @@ import { type Line, linesOf, projectText } from './project-text.ts'
 export interface Scope {
   /** It matches the last name of a path, and is null at the top level. */
   readonly names: RegExp | null
-  /**
-   * Whether this is the kind of section in which the usual templates deny backups, logs and
-   * Apache's own files.
-   */
-  readonly isBoilerplate: boolean
   readonly lines: Line[]
 }
 
-export interface Denial {
+/** A line of mod_rewrite or mod_alias that answers some paths with an error. */
+export interface Refusal {
   readonly line: Line
-  readonly isBoilerplate: boolean
+  /** `name` is a file's path in the site, and `folder` that of the `.htaccess`, with its slash. */
+  readonly covers: (name: string, folder: string) => boolean
 }
 
 const ALLOW = /^Allow\s+from\s+all\b/i
@@ -28,7 +25,6 @@ const ALLOW = /^Allow\s+from\s+all\b/i
  * as `ldap-group`. `Require not` only bans single visitors, so it does not.
  */
 const REQUIRE = /^Require\s+(?!all\s+granted|not\s|method\s.*\bGET\b)\S/i
-const FOR_NOBODY = /^(Deny\s+from\s+all|Require\s+all\s+denied)/i
 const AUTH_TYPE = /^AuthType\s+(?!none)\S/i
 /** Apache has two mechanisms, and each must let the visitor pass. */
 const MECHANISMS: readonly { readonly denial: RegExp; grants(has: Has): boolean }[] = [
@@ -42,10 +38,79 @@ const NOTHING = /(?!)/
 
 type Has = (directive: RegExp) => boolean
 
-/** Returns the top level first. Throws CommandError. */
-export function scopesIn(path: string): Scope[] {
+/** Throws CommandError. */
+export function htaccessAt(path: string): { scopes: Scope[]; refusals: Refusal[] } {
   const lines = linesOf(projectText(path), path)
-  const top: Scope = { names: null, isBoilerplate: false, lines: [] }
+  return { scopes: scopesIn(lines), refusals: refusalsIn(lines) }
+}
+
+/** A condition on the visitor, as against robots, leaves the file public for the others. */
+function refusalsIn(lines: readonly Line[]): Refusal[] {
+  const refusals: Refusal[] = []
+  let conditions: string[][] = []
+  for (const line of lines) {
+    const [directive = '', ...words] = Array.from(
+      line.text.matchAll(/"([^"]*)"|\S+/g),
+      ([all, inner = all]) => inner,
+    )
+    const [first = '', second = '', flags = ''] = words
+    const isError = /^(40[134]|410|gone)$/i.test(first)
+    if (/^RewriteCond$/i.test(directive)) conditions.push(words)
+    else if (/^RewriteRule$/i.test(directive)) {
+      const groups = groupsOf(conditions)
+      conditions = []
+      if (!/[[,](F|G|forbidden|gone|R=(40[134]|410))[,\]]/i.test(flags)) continue
+      const matches = matcherOf(first)
+      const covers = (name: string, folder: string): boolean =>
+        matches(name.slice(folder.length)) &&
+        groups.every((group) => group.some((holds) => holds(`/${name}`)))
+      refusals.push({ line, covers })
+    } else if (isError && /^RedirectMatch$/i.test(directive)) {
+      const matches = matcherOf(second)
+      refusals.push({ line, covers: (name) => matches(`/${name}`) })
+    } else if (isError && /^Redirect$/i.test(directive))
+      refusals.push({ line, covers: (name) => `/${name}/`.startsWith(second.replace(/\/?$/, '/')) })
+  }
+  return refusals
+}
+
+/** Returns the conditions of a rule. One of each group must hold for the path of a file. */
+function groupsOf(conditions: readonly string[][]): ((path: string) => boolean)[][] {
+  const groups: ((path: string) => boolean)[][] = []
+  let isJoined = false
+  for (const [subject = '', pattern = '', flags = ''] of conditions) {
+    if (!isJoined) groups.push([])
+    isJoined = /\bOR\b/i.test(flags)
+    const isOfFile = /^!?-[dfl]$/.test(pattern)
+    const holds = isOfFile
+      ? () => /^(-f|!-[dl])$/.test(pattern)
+      : /^%\{(REQUEST_URI|(REQUEST|SCRIPT)_FILENAME)\}$/.test(subject)
+        ? matcherOf(pattern)
+        : // A rule for all but a few addresses, users or cookies keeps the public out.
+          () => pattern[0] === '!' && /REMOTE_|COOKIE|Authorization/i.test(subject)
+    groups.at(-1)?.push(holds)
+  }
+  return groups
+}
+
+/** A pattern that JavaScript cannot read matches all. */
+function matcherOf(pattern: string): (text: string) => boolean {
+  const isNegated = pattern[0] === '!'
+  try {
+    const expression = expressionOf(pattern.slice(Number(isNegated)))
+    return (text) => expression.test(text) !== isNegated
+  } catch {
+    return () => true
+  }
+}
+
+function expressionOf(text: string): RegExp {
+  return new RegExp(text.replace('(?i)', '').replace('(?i:', '(?:'), 'i')
+}
+
+/** Returns the top level first. */
+function scopesIn(lines: readonly Line[]): Scope[] {
+  const top: Scope = { names: null, lines: [] }
   const scopes = [top]
   const open = [{ scope: top, isForReads: true, isConditional: false }]
   for (const line of lines) {
@@ -87,12 +152,10 @@ function filesScope(section: string, argument: string): Scope {
     .replaceAll('[!', '[^')
     .replaceAll('?', '.')
     .replaceAll(/\*+/g, '.*')
-  const isBoilerplate = isExpression || text.startsWith('.ht')
   try {
-    const source = isExpression ? text.replace('(?i)', '').replace('(?i:', '(?:') : `^${ofGlob}$`
-    return { names: new RegExp(source, 'i'), isBoilerplate, lines: [] }
+    return { names: expressionOf(isExpression ? text : `^${ofGlob}$`), lines: [] }
   } catch {
-    return { names: isExpression ? NOTHING : null, isBoilerplate, lines: [] }
+    return { names: isExpression ? NOTHING : null, lines: [] }
   }
 }
 
@@ -100,20 +163,18 @@ function filesScope(section: string, argument: string): Scope {
  * `scopes` are those of the file's folder and of the folders above it, the outermost first. Apache
  * applies all top levels and then the matching sections, and a later one overrides an earlier one.
  */
-export function denialOf(name: string, scopes: readonly Scope[]): Denial | undefined {
+export function denialOf(name: string, scopes: readonly Scope[]): Line | undefined {
   const applying = [
     ...scopes.filter(({ names }) => names === null),
     ...scopes.filter(({ names }) => names?.test(name)),
   ]
-  const denials = MECHANISMS.flatMap(({ denial, grants }) => {
-    let found: Denial[] = []
-    for (const { lines, isBoilerplate } of applying) {
+  return MECHANISMS.flatMap(({ denial, grants }) => {
+    let found: Line[] = []
+    for (const { lines } of applying) {
       const line = lines.find(({ text }) => denial.test(text))
-      if (line !== undefined)
-        found.push({ line, isBoilerplate: isBoilerplate && FOR_NOBODY.test(line.text) })
+      if (line !== undefined) found.push(line)
       else if (grants((directive) => lines.some(({ text }) => directive.test(text)))) found = []
     }
     return found
-  })
-  return denials.find(({ isBoilerplate }) => !isBoilerplate) ?? denials[0]
+  })[0]
 }

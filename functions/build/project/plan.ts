@@ -19,11 +19,12 @@ import { checkCron } from './cron.ts'
 import { type Entry, type EntryRequest, entryOf, namesModule } from './entry.ts'
 import { UnbuiltError } from './site/find-site.ts'
 import { sitePlanOf } from './site/site.ts'
+import { realPathsOf } from './withheld-files.ts'
 import { productsOf } from './workerd-config.ts'
 import { isFolder, type Touch } from './wrangler-file.ts'
 
 export interface BuildRequest extends EntryRequest {
-  /** The file from which the command takes its topic. A site never publishes it. */
+  /** The file from which the command takes its topic. It is never published. */
   readonly topicFile?: string | null
 }
 
@@ -56,7 +57,9 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
   const moduleAt = (file: string): Job['main'] =>
     mainText === undefined ? mainModule(file, touch) : { path: file, text: mainText }
   const job = main === null ? null : { main: moduleAt(main), options, mode, touch }
-  const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, touch) : null
+  const topicFile = realPathsOf([request.topicFile])[0] ?? null
+  const withheld = { code: [], imported: [], ofServer: realPathsOf([job?.main.path]), topicFile }
+  const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, withheld, touch) : null
   const ofSite = { ...request, name, serverCode: entry.serverCode ?? [] }
   const site = config && entry.site && (await sitePlanOf(entry.site, config, ofSite))
   if (site) checkBindings(site.config)

@@ -13,8 +13,8 @@ export interface Secret {
   /**
    * `likely` content has the form of a secret that raft-p2p gives out. A `possible` one is often
    * harmless, as a presentation named `talk.key` is. An `unlikely` one merely looks like a secret,
-   * as a sample in a manual does: it is published with a warning, unless it is one of the cluster's
-   * own (own-secrets.ts).
+   * as a sample in a manual does. It is not published either. But a server, whose files are not
+   * public, gets it with a warning, unless it is one of the cluster's own (own-secrets.ts).
    */
   readonly certainty: 'certain' | 'likely' | 'possible' | 'unlikely'
 }
@@ -248,9 +248,9 @@ function bareSecretIn({ path, text }: Content): Secret | null {
   return name.includes(key) ? null : found('a key', 'possible')
 }
 
-/** Returns the warning about a file that is `unlikely` to hold a secret. */
+/** Returns the warning about a server's file that is `unlikely` to hold a secret. */
 export function lookalikeWarning(name: string, { what }: Secret): string {
-  return `${name}${LOOKS_LIKE}${what}, and is published. If that is a real secret, list the file in .assetsignore; if not, add the line !${name} there`
+  return `${name}${LOOKS_LIKE}${what}, and is deployed. If that is a real secret, list the file in .assetsignore; if not, add the line !${name} there`
 }
 
 /** Returns the name of the file if the warning is from `lookalikeWarning`. */

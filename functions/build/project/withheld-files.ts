@@ -1,19 +1,16 @@
-/** Decides which files of a site are published, and says which are not. */
+/** The reasons for which a file of a site, or an asset of a Worker, is not published. */
 
 import { lstatSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, parse, relative } from 'node:path'
-import { UsageError } from '../../../../base/command-error.ts'
-import { type AssetFiles, assetFilesIn } from '../asset-files.ts'
-import { sourceText } from '../project-text.ts'
-import { type Secret, secretByName, secretInFile } from '../secret-files.ts'
-import type { Touch } from '../wrangler-file.ts'
+import { sourceText } from './project-text.ts'
+import { type Secret, secretByName, secretInFile } from './secret-files.ts'
 
 export interface Withheld {
   /** The real paths of the server's files and folders. */
   readonly code: readonly string[]
   /** The real paths of the modules that the functions of Pages import. A page may load them too. */
   readonly imported: readonly string[]
-  /** The real paths of the modules of a server in the site's project, its main module included. */
+  /** The real paths of the modules of the project's server or Worker, its main module included. */
   readonly ofServer: readonly string[]
   /** The real path of the file from which the command takes its topic. */
   readonly topicFile: string | null
@@ -23,38 +20,38 @@ const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
 const PROBABLY_SERVER: Secret = { what: 'probably server code', certainty: 'possible' }
 const SCRIPT = /\.m?js$/i
 /** These files are left out by convention, so they cause no warning. */
-const EXPECTED = /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
+export const EXPECTED =
+  /^(_worker\.js|_routes\.json|_headers|_redirects|\.assetsignore)$|\.DS_Store$/
 const OF_THE_PROJECT =
   /(^|\/)(node_modules|wrangler(\.[^/]+)?\.(toml|jsonc?)|cloudflare\.config\.ts)$|^(package(-lock)?\.json|netlify)$/i
 /** Only a statement at the start of a line counts, because a bundle may hold such text too. */
 const OF_A_SERVER =
   /^(\w.{0,80})?((require\(|from )["'](node:)?(https?|express|koa|fastify)["']|\b(Deno|Bun)\.serve\()/m
 
-/** Throws UsageError. */
-export function siteFilesIn(folder: string, withheld: Withheld, touch: Touch): AssetFiles {
-  const root = realpathSync(folder)
-  const secret = secretByName(root)
-  if (secret !== null) throw new UsageError(`${folder} must be a site, but is ${secret.what}`)
-  return assetFilesIn(root, touch, {
-    isExpected: (name) => EXPECTED.test(name),
-    reasonsAgainst: (name) => reasonsAgainst(join(root, name), root, withheld),
-    reasonsIn(name) {
-      const path = join(root, name)
-      // A symbolic link is also judged by the name of its target.
-      const paths = lstatSync(path).isSymbolicLink() ? [path, realpathSync(path)] : [path]
-      return paths
-        .flatMap((one) => [
-          secretInFile(one) ?? [],
-          looksLikeServer(one, root) ? PROBABLY_SERVER : [],
-        ])
-        .flat()
-    },
-    withheldOf: (names) => serverFilesAmong(names, root, withheld),
+/** Returns the real paths of those files that exist. */
+export function realPathsOf(paths: readonly (string | null | undefined)[]): string[] {
+  return paths.flatMap((path) => {
+    try {
+      return path ? realpathSync(path) : []
+    } catch {
+      // The file is missing, or is a pipe.
+      return []
+    }
   })
 }
 
-/** A symbolic link is also judged by its target, and by the folders that lead there. */
-function reasonsAgainst(path: string, root: string, withheld: Withheld): Secret[] {
+/** Reads the file. A symbolic link is also judged by the name of its target. */
+export function reasonsIn(path: string, root: string): Secret[] {
+  const paths = lstatSync(path).isSymbolicLink() ? [path, realpathSync(path)] : [path]
+  return paths
+    .flatMap((one) => [secretInFile(one) ?? [], looksLikeServer(one, root) ? PROBABLY_SERVER : []])
+    .flat()
+}
+
+/**
+ * It reads no file. A symbolic link is also judged by its target, and by the folders above that.
+ */
+export function reasonsAgainst(path: string, root: string, withheld: Withheld): Secret[] {
   const reasons = [reasonAt(path, root, withheld)]
   const target = realpathSync(path)
   const holds = (folder: string, inner: string): boolean =>
@@ -96,7 +93,7 @@ function looksLikeServer(path: string, root: string): boolean {
  * reads files that it does not import. So the scripts and JSON files in the subfolders of its
  * modules are withheld too, unless a page loads them.
  */
-function serverFilesAmong(
+export function serverFilesAmong(
   names: readonly string[],
   root: string,
   { imported, ofServer }: Withheld,

@@ -1,24 +1,25 @@
 /** Completes the plan of a static site or a Pages project from the files in its folders. */
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, realpathSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { UsageError } from '../../../../base/command-error.ts'
 import { idOfBlob } from '../../../store/blobs.ts'
 import type { AssetFiles } from '../asset-files.ts'
+import { assetFilesIn } from '../asset-files.ts'
 import { type Job, mainModule } from '../compile.ts'
 import type { Config } from '../config.ts'
 import { checkPlatformFile } from '../foreign-guards.ts'
 import { IgnoreList } from '../ignore-list.ts'
 import { isPresent, projectText, refuseMisnamed } from '../project-text.ts'
 import type { Site } from '../translation.ts'
+import { realPathsOf } from '../withheld-files.ts'
 import { hasWranglerFile, isFolder, type Touch, tableOf, WRANGLER_NAMES } from '../wrangler-file.ts'
 import { projectAround, USUAL_OUTPUTS } from './find-site.ts'
 import { handlersIn, includeOf, mainTextOf } from './pages-functions.ts'
 import { importsOf, unboundWarnings } from './pages-imports.ts'
 import { withPagesRules, workerFirstOf } from './pages-rules.ts'
-import { siteFilesIn } from './site-files.ts'
 
 interface SiteRequest extends Pick<Job, 'mode' | 'touch'> {
   readonly name: string
@@ -70,9 +71,9 @@ export async function sitePlanOf(
     code: realPathsOf([functions, isServerCode ? inner : null]),
     imported: imports?.modules ?? [],
     ofServer: realPathsOf(request.serverCode),
-    topicFile: realPathsOf([topicFile ?? null])[0] ?? null,
+    topicFile: realPathsOf([topicFile])[0] ?? null,
   }
-  let assetFiles = output === null ? NO_FILES : siteFilesIn(output, withheld, touch)
+  let assetFiles = output === null ? NO_FILES : assetFilesIn(output, withheld, touch, true)
   const routes = join(directory, '_routes.json')
   touch(routes)
   const runWorkerFirst = server !== null && workerFirstOf(routes, server.included)
@@ -80,7 +81,7 @@ export async function sitePlanOf(
     assetFiles = { ...assetFiles, manifest: withPagesRules(assetFiles.manifest) }
   assetFiles = withFallback(assetFiles, runWorkerFirst)
   for (const [place, folder] of [...(imports?.folders ?? [])].sort())
-    assetFiles = mounted(assetFiles, place, siteFilesIn(folder, withheld, touch))
+    assetFiles = mounted(assetFiles, place, assetFilesIn(folder, withheld, touch, true))
   const { files } = assetFiles.manifest
   const isSinglePage = '/index.html' in files && !(NOT_FOUND_PAGE in files)
   const config: Config = {
@@ -163,17 +164,6 @@ async function serverOf(
     job: { main, options: bundling, mode, touch },
     included: handlers.map(includeOf),
   }
-}
-
-function realPathsOf(paths: readonly (string | null)[]): string[] {
-  return paths.flatMap((path) => {
-    try {
-      return path === null ? [] : realpathSync(path)
-    } catch {
-      // The file is missing, or is a pipe.
-      return []
-    }
-  })
 }
 
 /**

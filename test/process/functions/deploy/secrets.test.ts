@@ -36,8 +36,6 @@ const HARMLESS = {
   'keys.json': { keys: [{ kty: 'EC', x: 'rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ' }] },
   'a.sha256': 'ab'.repeat(32),
   'manual.txt': 'aws_secret_access_key = YOUR_KEY\nRAFT_P2P_TOKEN=...',
-  'verification.txt': 'rXOxyZounnZasA8Z7oaD3c14JdjS9aKSWvsR1EbUSIQ\n',
-  'sample.html': `<pre>secret_access_key = ${'ab'.repeat(20)}</pre>`,
   'manual.txt.gz': gzipSync('raft-p2p token --role admin'),
 }
 
@@ -142,7 +140,7 @@ test('a deployed site serves neither a snapshot nor a token, and says so', async
   const port = await freePort()
   const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--port', `${port}`])
   assert.is(code, 0, stderr)
-  assert.match(stderr, /a \(a cluster's snapshot\).*b \(a token of this cluster\)/s)
+  assert.match(stderr, /a \(a cluster's snapshot\).*b \(text that looks like a token\)/s)
   assert.not.match(stderr, 'is published')
   for (const path of ['/a', '/b'])
     assert.is((await http(`http://127.0.0.1:${port}`, path)).text, 'home')

@@ -23,6 +23,7 @@ const NAMES = ['index.html', 'a.html', 'b/index.html', 'b/404.html', 'é 1.txt',
 async function siteOf(options: object, files: ProjectFiles = {}) {
   const path = writeFiles(mkdtempSync(join(root, 'site')), {
     'wrangler.json': { name: 'site', assets: { directory: '.', ...options } },
+    '.assetsignore': 'wrangler.json',
     ...Object.fromEntries(NAMES.map((name) => [name, name])),
     ...files,
   })

@@ -165,7 +165,6 @@ test('a guard that would have no effect stops the deploy, and its password is no
     ['_redirects', '\n/privé/notes.txt /404.html 404'],
     ['_redirects', '\nprivé/* /login 302'],
     ['netlify.toml', '[headers.values]\nBasic-Auth = "ada:hunter2"'],
-    ['privé/.htaccess', '\nAuthType Basic\nRequire valid-user'],
     ['functions/_middleware.js', '\nexport const onrequest = () => new Response()'],
     ['functions/_middleware.js', '\nconst onRequest = () => new Response()\nonRequest()'],
     ['functions/_middleware.js', '\nexport default () => new Response()'],
@@ -187,9 +186,6 @@ test('a guard that would have no effect stops the deploy, and its password is no
 })
 
 test('a guard stops the deploy only if it is meant for a published file', async () => {
-  const deny = 'Require all denied'
-  const section = (tag: string, argument: string, ...lines: string[]): string =>
-    `<${tag} ${argument}>\n${lines.join('\n')}\n</${tag}>\n`
   const cases: (readonly [name: string, text: (folder: string) => string])[] = [
     ['_headers', (folder) => `/${folder}/*\n  Basic-Auth: ada:hunter2`],
     ['_headers', (folder) => `https://a.example/${folder.toUpperCase()}\n  Basic-Auth: a:hunter2`],
@@ -206,6 +202,17 @@ test('a guard stops the deploy only if it is meant for a published file', async 
     assert.match(rest.warnings.join(), name)
     assert.not.match(JSON.stringify(rest), 'hunter2')
   }
+  assert.match(
+    await refusalOf({ ...FILES, 'netlify.toml': 'Basic-Auth = broken' }),
+    'so the files would be public',
+  )
+})
+
+test('a file that Apache denies is left out and listed, and a line brings it in', async () => {
+  const deny = 'Require all denied'
+  const section = (tag: string, argument: string, ...lines: string[]): string =>
+    `<${tag} ${argument}>\n${lines.join('\n')}\n</${tag}>\n`
+  const rule = (...lines: string[]) => ({ '.htaccess': lines.join('\n') })
   const images = section('FilesMatch', '"\\.(png|txt)$"', 'Allow from all')
   const password = 'AuthType Basic\n'
   const exposed: (readonly [ProjectFiles, string | null])[] = [
@@ -239,16 +246,67 @@ test('a guard stops the deploy only if it is meant for a published file', async 
     [{ 'privé/.htaccess': `${deny}\n${images}` }, 'privé/notes.txt'],
     [{ 'privé/.htaccess': `Deny from all\n${section('If', 'x', images)}` }, 'privé/notes.txt'],
     [{ 'privé/.htaccess': `${deny}\n${section('FilesMatch', 'txt', deny)}` }, 'privé/notes.txt'],
-    [{ 'netlify.toml': 'Basic-Auth = broken' }, 'the files'],
+    [rule(section('FilesMatch', '"^notes"', deny)), 'privé/notes.txt'],
+    [rule('RewriteRule ^privé/ - [NC,F,L]'), 'privé/notes.txt'],
+    [{ 'privé/.htaccess': 'RewriteRule "^notes\\.txt$" - [R=404]' }, 'privé/notes.txt'],
+    [rule('RedirectMatch 403 ^/privé/.*$'), 'privé/notes.txt'],
+    [rule('Redirect 404 /privé'), 'privé/notes.txt'],
+    [
+      rule(
+        'RewriteCond %{REQUEST_URI} notes [OR]',
+        'RewriteCond %{HTTP_HOST} a',
+        'RewriteRule . - [F]',
+      ),
+      'privé/notes.txt',
+    ],
+    [rule('RewriteCond %{REMOTE_ADDR} !^10\\.', 'RewriteRule notes - [F]'), 'privé/notes.txt'],
+    [rule('RewriteCond %{HTTP_USER_AGENT} robot', 'RewriteRule .* - [F]'), null],
+    [rule('RewriteCond %{HTTP_REFERER} !^https://a', 'RewriteRule txt$ - [F]'), null],
+    [rule('RewriteCond %{REQUEST_FILENAME} !-f', 'RewriteRule . - [F]'), null],
+    [rule('RewriteRule notes /new [R=301,L]', 'Redirect 404 /pri'), null],
   ]
   for (const kind of [KINDS.site, KINDS.assets]) {
     for (const [files, name] of exposed) {
-      const expected = name === null ? 'accepted' : `so ${name} would be public`
-      assert.match(await refusalOf({ ...kind, ...files }), expected, JSON.stringify(files))
+      const { names, warnings } = await outcomeOf({ ...kind, ...files })
+      const what = JSON.stringify(files)
+      assert.is(
+        warnings.join().includes(name === null ? 'denied by' : `${name} (denied by`),
+        name !== null,
+        what,
+      )
+      if (name === null) continue
+      assert.not.ok(names.includes(`/${name}`), what)
+      assert.ok(
+        (await outcomeOf({ ...kind, ...files, '.assetsignore': `!${name}` })).names.includes(
+          `/${name}`,
+        ),
+        what,
+      )
     }
   }
-  const template = { ...FILES, '.htaccess': section('FilesMatch', '"^notes"', deny) }
-  assert.match((await outcomeOf(template)).warnings.join(), 'so privé/notes.txt is public')
+})
+
+test("a Worker's assets lack its code and all that is hidden, until a line asks for it", async () => {
+  const files = {
+    'wrangler.json': { name: 'a', main: 'src/index.js', assets: { directory: '.' } },
+    'src/index.js': 'export default { fetch: () => new Response() }',
+    ...{
+      'index.html': '',
+      '.npmrc': '',
+      '.aws/credentials': '',
+      'talk.key': '',
+      '.well-known/a': '',
+    },
+  }
+  const { names, warnings } = await outcomeOf(files)
+  assert.equal(names, ['/.well-known/a', '/index.html'])
+  assert.match(
+    warnings.join(),
+    /src\/index.js \(server code\).*\.aws \(hidden\), \.npmrc \(hidden\), talk.key/,
+  )
+  assert.ok(
+    (await outcomeOf({ ...files, '.assetsignore': '!talk.key' })).names.includes('/talk.key'),
+  )
 })
 
 test('a folder or a page fragment is no misnamed project file', async () => {

@@ -21,6 +21,24 @@ interface Deploy {
 
 const FIXTURE = join(ROOT, 'test/fixtures/released-projects.txt')
 
+/**
+ * These files are hidden or look like secrets, so they are no longer published. The changelog says
+ * so.
+ */
+const SUSPECTED = [
+  '.htaccess',
+  'cache/.htaccess',
+  'up/.htaccess',
+  'bundle.txt',
+  'files.json',
+  's3.html',
+  's3.md',
+  'tls.html',
+  'verify.txt',
+  'version.txt',
+  'words.txt',
+]
+
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'rp2p-')))
 test.after(() => rmSync(root, { recursive: true, force: true }))
 
@@ -67,7 +85,11 @@ for (const [name, folder] of Object.entries(PROJECT_FOLDERS)) {
     const request = requestFor(folder)
     const first = await deployBy(compiler, request)
     const files = first.files.filter((one) => released.files.includes(one))
-    assert.equal({ kind: first.kind, files }, released)
+    const isSuspected = (one: string) => released.kind !== 'server' && SUSPECTED.includes(one)
+    assert.equal(
+      { kind: first.kind, files },
+      { ...released, files: released.files.filter((one) => !isSuspected(one)) },
+    )
     const deployedKind = async () => (released.kind === 'Worker' ? null : released.kind)
     assert.equal(await deployBy(compiler, { ...request, deployedKind }), first)
   })

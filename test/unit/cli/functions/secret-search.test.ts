@@ -38,7 +38,7 @@ async function outcomeIn(path: string): Promise<{ names: string[]; said: string 
   return { names, said: [...warnings].join('\n') }
 }
 
-test('what merely looks like a secret is published, with a warning that a line ends', async () => {
+test('what looks like a secret is not published until a line names it, but a server gets it', async () => {
   const pem = (body: string): string =>
     `-----BEGIN PRIVATE KEY-----\n${body}\n-----END PRIVATE KEY-----`
   const aws = `region = us-east-1\naws_access_key_id = AKIAIOSFODNN7EXAMPLE\naws_secret_access_key = x`
@@ -65,11 +65,20 @@ test('what merely looks like a secret is published, with a warning that a line e
     const folder = folderOf({ ...lookalikes, ...plain, ...own, '.assetsignore': '!*.env' })
     const { names, said } = await outcomeIn(folder)
     for (const name of Object.keys({ ...lookalikes, ...plain })) {
-      assert.ok(names.includes(name), `${kind}: ${name} is left out`)
-      assert.is(said.includes(`${name} has text that looks like`), name in lookalikes, name)
+      assert.is(names.includes(name), name in plain || kind === 'server', `${kind}: ${name}`)
+      assert.is(
+        new RegExp(`${name} (has |\\()text that looks like`).test(said),
+        name in lookalikes,
+        name,
+      )
     }
     writeFiles(folder, { '.assetsignore': `!${Object.keys(lookalikes).join('\n!')}` })
-    assert.not.match((await outcomeIn(folder)).said, 'looks like')
+    const asked = await outcomeIn(folder)
+    assert.not.match(asked.said, 'looks like')
+    assert.equal(
+      Object.keys(lookalikes).filter((name) => !asked.names.includes(name)),
+      [],
+    )
   }
 })
 
@@ -92,7 +101,11 @@ test('the same text stays out if it is a whole key, or its name calls it a secre
   }
   for (const [kind, own] of Object.entries(KINDS)) {
     const { names } = await outcomeIn(folderOf({ ...secrets, ...own }))
-    assert.equal(names, Object.keys(own), kind)
+    assert.equal(
+      names,
+      Object.keys(own).filter((name) => name !== 'wrangler.json'),
+      kind,
+    )
   }
   const hidden = folderOf({ ...KINDS.site, '.version': HASH, 'a.pem': LETTERS, 'a.txt': HASH })
   assert.equal((await outcomeIn(hidden)).names, ['index.html'])
@@ -153,6 +166,7 @@ test('the search is linear on text that repeats the start of a secret', async ()
   const line = (start: string, rest: string): string => start + rest.repeat(MIB / 2)
   const folder = folderOf({
     ...named,
+    '.assetsignore': `!${Object.keys(named).join('\n!')}`,
     'index.html': '<script '.repeat(MIB / 2),
     _redirects: `${line('/a', ' ')}/b`,
     _headers: `${line('a', '.')} :`,

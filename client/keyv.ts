@@ -17,6 +17,7 @@
  */
 
 import { checkOptions, type Rules, TEXT } from '../base/options/check.ts'
+import { warn } from '../base/options/warn.ts'
 import { decodeUtf8 } from '../protocol/kv/transaction.ts'
 import { expiryOf } from './cache-ttl.ts'
 import type { Client, KvItem } from './client.ts'
@@ -29,6 +30,7 @@ export interface KeyvStoreOptions {
 type KeyvClient = Pick<Client, 'put' | 'get' | 'getItem' | 'cas' | 'delete' | 'listBytes'>
 
 const OPTIONS: Rules<KeyvStoreOptions> = { prefix: TEXT }
+const DELETED_AT_ONCE = 1000
 const BARE = '\0'
 const MEDIA_TYPE = 'text/plain; charset=utf-8'
 const mediaTypeOf = (namespace = ''): string => `${MEDIA_TYPE}; ns=${namespace.length}`
@@ -118,15 +120,13 @@ export class KeyvStore {
   async clear(): Promise<void> {
     this.#requireUnshared()
     const { namespace } = this
-    for (let after: Uint8Array | undefined, hasMore = true; hasMore;) {
-      const options = { keysOnly: true, ...(after && { after }) }
-      const { items, more } = await this.#db.listBytes(this.#prefixOf(namespace), options)
-      const own = items.filter((item) => this.#isOwn(item, namespace))
-      if (!namespace) this.#requireKnown(own)
-      await Promise.all(own.map(({ key }) => this.#db.delete(key)))
-      after = items.at(-1)?.key
-      hasMore = more
-    }
+    const all = await Array.fromAsync(
+      this.#db.listBytes(this.#prefixOf(namespace), { keysOnly: true }),
+    )
+    const own = all.filter((item) => this.#isOwn(item, namespace))
+    if (!namespace) this.#requireKnown(own)
+    while (own.length > 0)
+      await Promise.all(own.splice(0, DELETED_AT_ONCE).map(({ key }) => this.#db.delete(key)))
     if (!namespace) return
     const { items, more } = await this.#db.listBytes(this.#prefix, { keysOnly: true })
     if (!more && items.every(({ mediaType }) => mediaType !== '')) return
@@ -152,7 +152,7 @@ export class KeyvStore {
   #requireUnshared(): void {
     const all = new Set([...this.#earlier, this.#namespace])
     if (all.size === 1) return
-    throw new Error(
+    throw refusal(
       `clear() needs a store of its own, but the namespaces ${[...all].join(', ')} share one: call keyvStore(db) for each Keyv`,
     )
   }
@@ -168,8 +168,8 @@ export class KeyvStore {
       decodeUtf8(key).includes(mediaType === mediaTypeOf() ? '::' : ':', this.#prefix.length),
     )
     if (doubtful === undefined) return
-    throw new Error(
-      `clear() without a namespace cannot tell whether ${decodeUtf8(doubtful.key)} has one: give this Keyv a namespace, or its store a prefix of its own`,
+    throw refusal(
+      `clear() without a namespace cannot tell whether ${decodeUtf8(doubtful.key)} has one: give this Keyv a namespace, or delete all keys below ${this.#prefix} with deleteRange`,
     )
   }
 
@@ -212,4 +212,12 @@ export class KeyvStore {
   #prefixOf(namespace: string | undefined): string {
     return namespace ? `${this.#prefix}${namespace}:` : this.#prefix
   }
+}
+
+/**
+ * Keyv 5 turns a store's error into an event, to which few programs listen. So it is printed too.
+ */
+function refusal(message: string): Error {
+  warn(message)
+  return new Error(message)
 }

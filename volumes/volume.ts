@@ -92,7 +92,7 @@ export class Volume {
       if (end === 'finished') return
       if (end === 'cut short')
         throw new CommandError(
-          'timeout',
+          'io',
           'the program may not have saved all at its stop. The cluster has what it had written',
           'If it was killed, give it more time with --stop-timeout',
         )

@@ -110,7 +110,7 @@ export class AppUndo {
     const undo = new AppUndo(access, await recordIn(source, access, from), to)
     if ((await recordAt(access, from)) === null) {
       const later = newestFirst.filter(({ atMs }) => atMs > source.atMs)
-      undo.#last = (await firstRecordIn(later, access, from)) ?? undo.#old
+      undo.#last = (await undo.#firstRecordIn(later)) ?? undo.#old
     }
     const present = await recordAt(access, to)
     const codeOf = (one: FunctionRecord): string =>
@@ -286,6 +286,22 @@ export class AppUndo {
     })
   }
 
+  async #firstRecordIn(sources: readonly Source[]): Promise<FunctionRecord | null> {
+    for (const source of sources) {
+      const record = await recordIn(source, this.#access, this.#old.name).catch((error) => {
+        const { code, message } = failureOf(error)
+        if (code === 'aborted') throw error
+        if (code !== 'not-found' && code !== 'unsafe')
+          this.notes.push(
+            `Point ${source.id} cannot be read, so check the secrets afterwards: ${message}`,
+          )
+        return null
+      })
+      if (record !== null) return record
+    }
+    return null
+  }
+
   /** A removed app may have got settings and secrets for its next deploy. */
   async #original(): Promise<FunctionRecord> {
     const present = await presentOf(this.#access, this.#old.name)
@@ -329,20 +345,6 @@ function without<T extends object>(variables: T, others: object): T {
   return Object.fromEntries(
     Object.entries(variables).filter(([name]) => !Object.hasOwn(others, name)),
   ) as T
-}
-
-async function firstRecordIn(
-  sources: readonly Source[],
-  access: Access,
-  name: string,
-): Promise<FunctionRecord | null> {
-  for (const source of sources) {
-    const record = await recordIn(source, access, name).catch((error) =>
-      ['not-found', 'unsafe'].includes(error?.code) ? null : Promise.reject(error),
-    )
-    if (record !== null) return record
-  }
-  return null
 }
 
 function isInternal(key: string): boolean {

@@ -155,6 +155,9 @@ export async function planDeletion(
   return { what, value: { deleted }, isMinor: deleted === 0, run }
 }
 
+/** Each takes a comparison and a step of a transaction. */
+const DELETED_TOGETHER = 32
+
 interface Deleted {
   readonly deleted: number
   readonly revision: number
@@ -173,9 +176,7 @@ async function deleteAdmitted(
   { signal }: View,
 ): Promise<Deleted> {
   const result = { deleted: 0, revision: 0, kept: [] as Uint8Array[] }
-  const remove = async (item: KvItem): Promise<void> => {
-    const { key, revision, lease } = item
-    if (!isAdmitted(item)) return void result.kept.push(key)
+  const remove = async ({ key, revision, lease }: KvItem): Promise<void> => {
     // A key with a lease may be a lock's claim. `delete` fails on a claim, whereas `deleteRange`
     // skips it, so such a key is deleted as a range of one key.
     const step: Step =
@@ -194,9 +195,32 @@ async function deleteAdmitted(
     else if (outcome.results[0] !== null) result.kept.push(key)
     result.revision = Math.max(result.revision, outcome.revision)
   }
+  const removeTogether = async (items: readonly KvItem[]): Promise<void> => {
+    const conditions = items.map(({ key, revision }) => [key, 'revision', '=', revision] as const)
+    const steps = items.map(({ key }) => ['delete', key] as const)
+    const { succeeded, revision } = await client.txn({ if: conditions, do: steps }, { signal })
+    if (!succeeded) return void (await Promise.all(items.map(remove)))
+    result.deleted += items.length
+    result.revision = Math.max(result.revision, revision)
+  }
+  // This never applies. It makes the node refuse the whole range before a part of it is deleted.
+  await client.txn(
+    { if: [[prefix, 'version', '<', 0]], do: [['deleteRange', { prefix }]] },
+    { signal },
+  )
   for (let after: Uint8Array | undefined, hasMore = true; hasMore;) {
     const { items, more } = await client.listBytes(prefix, { keysOnly: true, after, signal })
-    await Promise.all(items.map(remove))
+    const {
+      late = [],
+      leased = [],
+      plain = [],
+    } = Object.groupBy(items, (item) =>
+      !isAdmitted(item) ? 'late' : item.lease > 0 ? 'leased' : 'plain',
+    )
+    result.kept.push(...late.map(({ key }) => key))
+    const removals = leased.map(remove)
+    while (plain.length > 0) removals.push(removeTogether(plain.splice(0, DELETED_TOGETHER)))
+    await Promise.all(removals)
     ;[after, hasMore] = [items.at(-1)?.key, more]
   }
   return result

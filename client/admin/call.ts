@@ -77,7 +77,6 @@ export async function administer<Name extends PublicName, IsDry extends boolean 
   args?: ArgumentsOf<Name> & { readonly dryRun?: IsDry },
   options: CallOptions = {},
 ): Promise<IsDry extends true ? DryRunOf<Name> : ResultOf<Name>> {
-  // `checkFields` only warns of an unknown option, and the operation would then run.
   if ('dryRun' in Object(options))
     throw badRequest('"dryRun" must be among the arguments, but is among the options')
   checkFields('administer', options, CALL)

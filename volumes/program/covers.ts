@@ -17,8 +17,8 @@ const RENEWAL_MS = 500
 /** The covers of one start of the program. */
 export class Covers {
   readonly atStart: readonly Cover[]
-  /** The inode that was at each secret's path when it was covered, or 0. */
-  readonly #inodes: Map<string, number>
+  /** The file that was at each secret's path when it was covered. */
+  readonly #inodes: Map<string, string>
 
   /**
    * `needed` are the folders that the program must reach. `scratch` is a folder that it does not
@@ -101,11 +101,13 @@ function pinsOf(secrets: readonly string[], scratch: string): Cover[] {
   return [...[...folders].map((folder): Cover => ['none', type, folder, scratch]), hiding(scratch)]
 }
 
-function inodeAt(path: string): number {
+/** A new file may get the number of the one that it replaces. */
+function inodeAt(path: string): string {
   try {
-    return fs.statSync(path).ino
+    const { ino, birthtimeNs } = fs.statSync(path, { bigint: true })
+    return `${ino} ${birthtimeNs}`
   } catch {
-    return 0
+    return ''
   }
 }
 

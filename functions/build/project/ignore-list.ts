@@ -51,7 +51,8 @@ export class IgnoreList {
 
   /** Whether a `!` line asks for a file although it may hold this secret. */
   asksFor(name: string, { certainty }: Secret): boolean {
-    if (certainty === 'possible' && this.#all.test(name.normalize()).unignored) return true
+    const isWeak = certainty === 'possible' || certainty === 'unlikely'
+    if (isWeak && this.#all.test(name.normalize()).unignored) return true
     // As a pattern, the line `![id].json` does not match the file of that name.
     return certainty !== 'certain' && this.names(name)
   }

@@ -18,6 +18,7 @@ import { bindingNamesOf, type Config } from './config.ts'
 import { checkCron } from './cron.ts'
 import { type Entry, type EntryRequest, entryOf, namesModule } from './entry.ts'
 import { UnbuiltError } from './site/find-site.ts'
+import { importsOf } from './site/pages-imports.ts'
 import { sitePlanOf } from './site/site.ts'
 import { realPathsOf } from './withheld-files.ts'
 import { productsOf } from './workerd-config.ts'
@@ -58,8 +59,9 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
     mainText === undefined ? mainModule(file, touch) : { path: file, text: mainText }
   const job = main === null ? null : { main: moduleAt(main), options, mode, touch }
   const topicFile = realPathsOf([request.topicFile])[0] ?? null
-  const withheld = { code: [], imported: [], ofServer: realPathsOf([job?.main.path]), topicFile }
-  const assetFiles = config?.assets ? assetFilesIn(config.assets.directory, withheld, touch) : null
+  const assetFiles = config?.assets
+    ? await workerAssets(config.assets.directory, job, topicFile, touch)
+    : null
   const ofSite = { ...request, name, serverCode: entry.serverCode ?? [] }
   const site = config && entry.site && (await sitePlanOf(entry.site, config, ofSite))
   if (site) checkBindings(site.config)
@@ -68,6 +70,25 @@ export async function planOf(request: BuildRequest): Promise<Plan> {
   const found = job && config && !entry.recognised ? await serverInProject(job) : null
   if ((found ?? entry).server?.isAlsoModule === false) workerdProducts.push('a server')
   return { ...entry, ...found, name, path, job, assetFiles, ...site, workerdProducts, warnings }
+}
+
+/** If the Worker's code lies among its assets, that is left out. */
+async function workerAssets(
+  directory: string,
+  job: Job | null,
+  topicFile: string | null,
+  touch: Touch,
+): Promise<AssetFiles> {
+  const [root] = realPathsOf([directory])
+  const holdsCode = job !== null && realPathsOf([job.main.path])[0]?.startsWith(`${root}/`)
+  const { modules = [], data = [] } = holdsCode ? await importsOf(job) : {}
+  const withheld = {
+    code: [],
+    imported: [],
+    ofServer: realPathsOf([...modules, ...data]),
+    topicFile,
+  }
+  return assetFilesIn(directory, withheld, touch)
 }
 
 function nameOf(

@@ -255,6 +255,24 @@ test('beside a writer, the printed undo brings back all that a script has delete
     }
   }))
 
+test('a `del --prefix` that is refused for some keys deletes none', async () => {
+  for (const key of ['part/a/1', 'part/b/1']) await cluster.run(`put ${key} x`)
+  const token = (await cluster.run('user add bob --read part/ --write part/a/')).match(
+    /user\.\S+/,
+  )?.[0]
+  const url = (await cluster.n(1).url()).replace('http', 'ws')
+  const { code, stderr } = await raft([
+    'del',
+    '--prefix',
+    'part/',
+    '--connect',
+    url,
+    `--token=${token}`,
+  ])
+  assert.is(code, 5, stderr)
+  assert.match(await cluster.run('list part/'), 'part/a/1')
+})
+
 test('a lease that has gained a key since the plan stays', () =>
   asAdmin(cluster.n(1), async (admin) => {
     const { lease } = await admin.grantLease(600_000)

@@ -198,7 +198,11 @@ mounted(
     assert.match(await first.sh(`mv ${folder} ${folder}-moved`), 'busy')
     fs.writeFileSync(`${config}.new`, '{ }')
     fs.renameSync(`${config}.new`, config)
-    await eventually('the new cover', async () => (await first.sh(`cat ${config}`)) === '')
+    const isCovered = async () => (await first.sh(`cat ${config}`)) === ''
+    await eventually('the new cover', isCovered)
+    fs.rmSync(config)
+    fs.writeFileSync(config, '{  }')
+    await eventually('the cover of a file with the same number', isCovered)
   },
 )
 

@@ -13,6 +13,8 @@ import { isFolder } from '../wrangler-file.ts'
 export interface Imports {
   /** The real paths of the JavaScript and TypeScript modules. */
   readonly modules: readonly string[]
+  /** The JSON files that they import. */
+  readonly data: readonly string[]
   /** The folders that `assets:` imports name, by the URL path at which they are expected. */
   readonly folders: ReadonlyMap<string, string>
   /** The esbuild plugin that resolves those `assets:` imports. */
@@ -35,8 +37,9 @@ export async function importsOf(job: Job): Promise<Imports> {
   const plugin = assetImports(folders)
   const plugins = [plugin, ruleModules(job.options, (path) => path, job.touch), lenient]
   const { inputs } = await compile(job, { sourcemap: false, plugins })
-  const modules = Object.keys(inputs).filter((path) => /\.[cm]?[jt]sx?$/.test(path))
-  return { modules: modules.map((path) => resolve(root, path)), folders, plugin }
+  const all = Object.keys(inputs).map((path) => resolve(root, path))
+  const modules = all.filter((path) => /\.[cm]?[jt]sx?$/.test(path))
+  return { modules, data: all.filter((path) => path.endsWith('.json')), folders, plugin }
 }
 
 /** Pages can take bindings from Cloudflare's dashboard, and then no file declares them. */

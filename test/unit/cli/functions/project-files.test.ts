@@ -289,7 +289,10 @@ test('a file that Apache denies is left out and listed, and a line brings it in'
 test("a Worker's assets lack its code and all that is hidden, until a line asks for it", async () => {
   const files = {
     'wrangler.json': { name: 'a', main: 'src/index.js', assets: { directory: '.' } },
-    'src/index.js': 'export default { fetch: () => new Response() }',
+    'src/index.js':
+      'import "../auth.js"; import a from "../a.json"; export default { fetch: () => Response.json(a) }',
+    'auth.js': 'console.log(1)',
+    'a.json': {},
     ...{
       'index.html': '',
       '.npmrc': '',

@@ -198,10 +198,13 @@ async function deleteAdmitted(
   const removeTogether = async (items: readonly KvItem[]): Promise<void> => {
     const conditions = items.map(({ key, revision }) => [key, 'revision', '=', revision] as const)
     const steps = items.map(({ key }) => ['delete', key] as const)
-    const { succeeded, revision } = await client.txn({ if: conditions, do: steps }, { signal })
-    if (!succeeded) return void (await Promise.all(items.map(remove)))
+    const outcome = await client
+      .txn({ if: conditions, do: steps }, { signal })
+      // The node may have a low --max-steps.
+      .catch((error) => (error?.code === 'too-large' ? null : Promise.reject(error)))
+    if (!outcome?.succeeded) return void (await Promise.all(items.map(remove)))
     result.deleted += items.length
-    result.revision = Math.max(result.revision, revision)
+    result.revision = Math.max(result.revision, outcome.revision)
   }
   // This never applies. It makes the node refuse the whole range before a part of it is deleted.
   await client.txn(

@@ -223,7 +223,7 @@ test('no flag or argument is dropped silently', async () => {
   const twice = await sh('raft join demo --print-config --expect 1 --expect 2')
   assert.is(JSON.parse(twice.stdout).expect, 2)
   assert.match(twice.stderr, '--expect is given more than once')
-  assert.match((await sh('raft config get --dry-run')).stderr, '--dry-run has no effect')
+  await refused('raft config get --dry-run', /--dry-run is for config set/)
   const misspelt = await sh('RAFT_P2P_PEERS=ws://h raft join demo --print-config')
   assert.match(misspelt.stderr, 'did you mean RAFT_P2P_PEER?')
   await refused('raft token --revoke', /--revoke is for token rotate/)

@@ -173,7 +173,7 @@ access('every native request needs a grant or a role', async () => {
     undefined,
   ])
   assert.equal(await answered(await administer('token', { role: 'read' })), [
-    ['buckets', 'list', 'where', 'open', 'read'],
+    ['buckets', 'list', 'where', 'open', 'read', 'check'],
     2,
   ])
 })

@@ -141,7 +141,7 @@ test('an undo refuses an option that would pick another backup, or skip its poin
   const db = await lab.node.client()
   const from = { target: lab.folder, key: 'a key of two\nlines' }
   const refusals = {
-    'has no field "id"': { from: { ...from, id: 1 } },
+    'has no option "id"': { from: { ...from, id: 1 } },
     'did you mean "target"': { from: { targt: lab.folder } },
     '"withoutPoint" of the undo of keys takes true or false': { withoutPoint: 'false' },
   }

@@ -11,7 +11,7 @@ import type { Server } from '../servers/server.ts'
 import { bindingNamesOf, type Config, configIn, configOf } from './config.ts'
 import { sourceText } from './project-text.ts'
 import { type FolderRequest, recogniseFolder } from './recognise.ts'
-import { pagesProjectAt, projectAround, UnbuiltError } from './site/find-site.ts'
+import { pagesProjectAt, projectAround } from './site/find-site.ts'
 import { nameOfFolder, type Site, type Translation } from './translation.ts'
 import {
   hasWranglerFile,
@@ -78,30 +78,26 @@ export async function entryOf(request: EntryRequest): Promise<Entry> {
   if (!isBare) return projectEntry(request)
   const around = kind === 'server' ? null : await pagesEntryAround(request)
   if (around !== null) return around
-  const unread = join(path, UNREAD_CONFIG)
-  touch(unread)
-  if (existsSync(unread)) return entryBeside(unread, request)
+  const unread = unreadConfigAround(path, touch)
+  if (unread !== null && !kind)
+    throw new UsageError(
+      `${path} needs a wrangler file, but its project has only ${UNREAD_CONFIG}, which raft-p2p does not read`,
+      `${ADD_A_WRANGLER_FILE}. To deploy the folder without that Worker, add --kind site or --kind server`,
+    )
   const translation = await recogniseFolder(request)
-  return translation === null ? projectEntry(request) : translatedEntry(request, translation)
+  if (translation === null) return projectEntry(request)
+  const entry = translatedEntry(request, translation)
+  return unread ? { ...entry, warnings: [unreadWarning(unread), ...entry.warnings] } : entry
 }
 
-/**
- * A folder with an unread configuration is still deployed if it is a site or a server by itself.
- * Unbuilt sources get no advice to build them, because that configuration decides the result.
- */
-async function entryBeside(unread: string, request: EntryRequest): Promise<Entry> {
-  const translation = await recogniseFolder(request).catch((error) => {
-    if (error instanceof UnbuiltError) return null
-    throw error
-  })
-  if (translation === null) {
-    throw new UsageError(
-      `${request.path} needs a wrangler file, but has only ${UNREAD_CONFIG}, which raft-p2p does not read`,
-      ADD_A_WRANGLER_FILE,
-    )
+/** Such a file may put a Worker in front of the folder's files, as for a login. */
+function unreadConfigAround(path: string, touch: Touch): string | null {
+  for (const folder of [resolve(path), projectAround(resolve(path), touch)]) {
+    const file = join(folder, UNREAD_CONFIG)
+    touch(file)
+    if (existsSync(file) && !hasWranglerFile(folder, touch)) return relative('', file)
   }
-  const entry = translatedEntry(request, translation)
-  return { ...entry, warnings: [unreadWarning(unread), ...entry.warnings] }
+  return null
 }
 
 function unreadWarning(file: string): string {

@@ -223,24 +223,26 @@ test('sources are refused with the command that builds them', async () => {
   assert.is(await refusalOf(styled), 'accepted')
 })
 
-test('a cloudflare.config.ts is named as unread, unless a wrangler file stands for it', async () => {
+test('a cloudflare.config.ts needs a wrangler file or --kind, also around the folder', async () => {
   const worker = {
     'cloudflare.config.ts': 'export default {}',
     'src/index.ts': 'export default {}',
   }
   const vite = { 'index.html': '', 'package.json': { scripts: { build: 'vite build' } } }
-  for (const files of [worker, { ...worker, ...vite }]) {
+  for (const files of [worker, { ...worker, ...vite }, { ...worker, 'index.html': '' }]) {
     const refusal = await refusalOf(files)
     assert.match(refusal, /has only cloudflare\.config\.ts.*into a wrangler\.jsonc/s)
     assert.not.match(refusal, 'npm run build')
   }
-  const warningsOf = async (files: ProjectFiles, path = '') =>
-    (await plan(join(folderOf({ ...worker, ...files }), path), { name: 'app' })).warnings.join()
+  const warningsOf = async (files: ProjectFiles, path = '', more = {}) =>
+    (
+      await plan(join(folderOf({ ...worker, ...files }), path), { name: 'app', ...more })
+    ).warnings.join()
   const unread = /no bindings or settings from .*cloudflare\.config\.ts/
-  assert.match(await warningsOf({ 'index.html': '' }), unread)
+  const built = { ...vite, 'dist/index.html': '' }
+  assert.match(await warningsOf(built, 'dist').catch(String), 'has only cloudflare.config.ts')
+  assert.match(await warningsOf(built, 'dist', { kind: 'site' }), unread)
   assert.match(await warningsOf({}, 'src/index.ts'), unread)
-  const { files } = await plan(folderOf({ ...worker, 'index.html': '' }))
-  assert.equal(files, ['/index.html', '/src/index.ts'])
   for (const path of ['', 'src/index.ts'])
     assert.is(await warningsOf({ 'wrangler.jsonc': { main: 'src/index.ts' } }, path), '')
 })

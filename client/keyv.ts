@@ -169,7 +169,7 @@ export class KeyvStore {
     )
     if (doubtful === undefined) return
     throw refusal(
-      `clear() without a namespace cannot tell whether ${decodeUtf8(doubtful.key)} has one: give this Keyv a namespace, or delete all keys below ${this.#prefix} with deleteRange`,
+      `clear() without a namespace cannot tell whether ${decodeUtf8(doubtful.key)} has one: give this Keyv a namespace`,
     )
   }
 

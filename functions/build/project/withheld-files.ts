@@ -17,6 +17,8 @@ export interface Withheld {
 }
 
 const SERVER_CODE: Secret = { what: 'server code', certainty: 'certain' }
+/** A server may import a file that visitors are to get too, so its exact name publishes it. */
+const SERVER_DATA: Secret = { what: 'data that the server imports', certainty: 'likely' }
 const PROBABLY_SERVER: Secret = { what: 'probably server code', certainty: 'possible' }
 const SCRIPT = /\.m?js$/i
 /** These files are left out by convention, so they cause no warning. */
@@ -122,6 +124,11 @@ export function serverFilesAmong(
   return new Map([
     ...withheld(beside, loaded, PROBABLY_SERVER),
     ...withheld(own, loaded, SERVER_CODE),
+    ...withheld(
+      own.filter((one) => one.endsWith('.json')),
+      loaded,
+      SERVER_DATA,
+    ),
     ...withheld(ofPages, named, SERVER_CODE),
   ])
 }

@@ -303,9 +303,11 @@ test("a Worker's assets lack its code and all that is hidden, until a line asks 
   }
   const { names, warnings } = await outcomeOf(files)
   assert.equal(names, ['/.well-known/a', '/index.html'])
+  const asked = await outcomeOf({ ...files, '.assetsignore': '!a.json\n!auth.js' })
+  assert.equal(asked.names, ['/.well-known/a', '/a.json', '/index.html'])
   assert.match(
     warnings.join(),
-    /src\/index.js \(server code\).*\.aws \(hidden\), \.npmrc \(hidden\), talk.key/,
+    /src\/index.js \(server code\).*\.aws \(hidden\), \.npmrc \(hidden\), a\.json \(data that the server imports\), talk.key/,
   )
   assert.ok(
     (await outcomeOf({ ...files, '.assetsignore': '!talk.key' })).names.includes('/talk.key'),

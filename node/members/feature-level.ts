@@ -11,7 +11,7 @@ import type { Raft } from '../raft/raft.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../raft/types.ts'
 
 /** The highest feature level that this build supports. */
-export const FEATURE_LEVEL = 7
+export const FEATURE_LEVEL = 8
 /**
  * The lowest level at which this build serves clients. A peer that supports less gets no link, and
  * a cluster whose data has a lower level is raised to this one first.

@@ -7,7 +7,8 @@ const NEEDS =
   'It needs macOS, or Linux with glibc 2.33 or later (Debian 12, Ubuntu 22.04, RHEL 9; not Alpine), on x64 or arm64.'
 const UNBUNDLE =
   "It cannot be bundled. Keep raft-p2p external: --external:raft-p2p for esbuild, serverExternalPackages: ['raft-p2p'] for Next.js."
-const TOKEN = 'A client that connects with a token instead of the topic needs no native code.'
+const TOKEN =
+  'A client with a token needs no native code on the machine of its node, over wss://, or with { clearText: true }.'
 
 /** What the package require-addon throws. */
 interface AddonError {

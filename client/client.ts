@@ -87,7 +87,7 @@ import type {
   TtlOptions,
 } from './call-options.ts'
 import { Closing } from './closing.ts'
-import { Addresses, type AddressSource } from './connection/addresses.ts'
+import { Addresses, type AddressSource, isExposed } from './connection/addresses.ts'
 import type { CallOptions, CallResult } from './connection/call.ts'
 import { CLEAN_UP, PATIENT, SINGLE } from './connection/call.ts'
 import { meansNotReached, type WebSocketConstructor } from './connection/connection.ts'
@@ -174,12 +174,16 @@ export type Expected = BytesLike | null | { readonly revision: number } | { read
 
 export interface ConnectOptions extends CallOptions {
   /**
-   * The token that `raft-p2p token` prints. On Linux, the user that runs the node needs none to
-   * read and write. The client sends it only to the given addresses and to wss:// addresses that it
-   * learns from a node. So with ws://, give the addresses of all nodes, or the client cannot fail
-   * over.
+   * The token that `raft-p2p token` prints. A program of the node's own user, on its machine, needs
+   * none. Over ws:// to another machine, Node, Bun and Deno open an encrypted link with it. A
+   * browser cannot, and needs wss:// or `clearText`.
    */
   readonly token?: string | undefined
+  /**
+   * Sends the token and all data unencrypted over ws://, also to other machines. The token then
+   * goes only to the given addresses and to wss:// ones, so name all nodes. Default false.
+   */
+  readonly clearText?: boolean | undefined
   /** The WebSocket class to use instead of the global one. */
   readonly WebSocket?: WebSocketConstructor | undefined
   /**
@@ -342,6 +346,12 @@ export class Client implements OperationMethods {
     }
     checkOptions('connect', options, CONNECT)
     const protocols = protocolsFor(options.token)
+    const exposed = options.token !== undefined && !options.clearText && urls.find(isExposed)
+    if (exposed) {
+      throw new TypeError(
+        `the token would travel to ${exposed} in clear text: use wss://, or allow that with { clearText: true }`,
+      )
+    }
     if (options.operator === true) protocols.push(OPERATOR_SUBPROTOCOL)
     const followLeader = options.followLeader ?? true
     const { provesNodes = false, source } = WebSocket as {

@@ -1,7 +1,7 @@
 /**
  * Connects on Node, Bun and Deno with exactly the addresses and credentials that it is given, and
  * must never read the environment. It uses the WebSocket of the package `ws`,
- * or an encrypted link if the client knows the topic.
+ * or an encrypted link if the client knows the topic or would else expose its token.
  */
 
 import type { ClientRequest } from 'node:http'
@@ -14,7 +14,7 @@ import { bareToken } from '../base/text/token.ts'
 import { useBinaryFrames } from '../protocol/secure/binary-frames.ts'
 import { CLIENT_ROLES, type ClientRole } from '../protocol/secure/client-hello.ts'
 import { type OpenTls, openTls } from '../protocol/secure/node-tls.ts'
-import { roamingTokenOf } from '../protocol/secure/roaming-token.ts'
+import { type LinkToken, linkTokenOf, roamingTokenOf } from '../protocol/secure/roaming-token.ts'
 import type { TlsTrust } from '../protocol/secure/tls-trust.ts'
 import {
   Client,
@@ -22,6 +22,7 @@ import {
   connect as connectWith,
   type Ticks,
 } from './client.ts'
+import { isExposed } from './connection/addresses.ts'
 import type { Socket, WebSocketConstructor } from './connection/connection.ts'
 import { type LocalAccess, localWebSocket, type OpenSocket } from './connection/local-web-socket.ts'
 import type { OpenFinder } from './connection/node-finder.ts'
@@ -92,11 +93,14 @@ export async function connectTo(
   checkOptions('tls', tls, TLS)
   const options = { ...defaults(), ...given }
   const mayRoam = known === undefined && (openFinder !== undefined || !given.WebSocket)
-  const user = mayRoam ? roamingTokenOf(bareToken(given.token ?? '')) : null
+  const token = mayRoam ? bareToken(given.token ?? '') : ''
+  const user = linkTokenFor(token, given.clearText ? { urls: [] } : { urls: [urls].flat(), local })
   const topic = user?.capability ?? known
   if (topic === undefined) {
     const own = tokenWebSocket(tls, local)
-    return connectWith(urls, { ...options, WebSocket: options.WebSocket ?? own })
+    // The token of a local node goes only to that node, at whichever address it listens.
+    const clearText = options.clearText || (local !== undefined && !options.WebSocket)
+    return connectWith(urls, { ...options, clearText, WebSocket: options.WebSocket ?? own })
   }
   // The topic client is imported lazily, because it needs native code that other clients do not
   // load.
@@ -113,15 +117,24 @@ export async function connectTo(
   )
 }
 
+/** Returns null unless the token roams, or a plain WebSocket to these nodes would expose it. */
+export function linkTokenFor(
+  token: string | null,
+  { urls, local }: Pick<Destination, 'urls' | 'local'>,
+): LinkToken | null {
+  if (!token) return null
+  return roamingTokenOf(token) ?? (!local && urls.some(isExposed) ? linkTokenOf(token) : null)
+}
+
 /**
  * Like `connectTo` with a token, but returns without waiting for a node. The first call waits
- * instead.
+ * instead. It loads no native code, so the caller must check that the addresses are safe.
  */
 export function openClient(
   urls: readonly string[],
   { token, tls }: { readonly token: string; readonly tls: TlsTrust },
 ): Client {
-  return new Client(urls, { ...defaults(), token, WebSocket: webSocketWith(tls) })
+  return new Client(urls, { ...defaults(), token, clearText: true, WebSocket: webSocketWith(tls) })
 }
 
 /** Returns the WebSocket class of a client without the topic. */

@@ -6,13 +6,13 @@ import { fileURLToPath } from 'node:url'
 const node = (process.env.RAFT_P2P_CONNECT ?? 'ws://127.0.0.1:7700').replace(/^ws/, 'http')
 const url = new URL('/v1/kv/http/greeting', node)
 
-// On Linux the node's own user needs no token. Elsewhere `raft-p2p token` prints one.
+// Every caller needs a token. `raft-p2p token` prints one.
 let token = process.env.RAFT_P2P_TOKEN
-if (!token && (await fetch(url)).status === 401) {
+if (!token) {
   const command = new URL('dist/node/raft-p2p.cjs', import.meta.resolve('raft-p2p/package.json'))
   token = String(execFileSync(fileURLToPath(command), ['token', '--connect', node])).trim()
 }
-const headers = token ? { Authorization: `Bearer ${token}` } : {}
+const headers = { Authorization: `Bearer ${token}` }
 
 const written = await fetch(url, { method: 'PUT', body: 'hello', headers })
 const { revision } = await written.json()

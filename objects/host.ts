@@ -164,8 +164,6 @@ export interface HostSettings {
   /** The setting `restore-points`, or null if the cluster has none. */
   readonly restorePoints: string | null
   readonly pointsPercent: number
-  /** Whether the setting `access` is `strict`. */
-  readonly isStrict?: boolean
 }
 
 /** A snapshot file that is made while it is read. */

@@ -216,21 +216,20 @@ const OPTIONS = {
     ...text('FILE'),
     help: "authorities of client certificates, PEM; a certificate's common name is the name of its user",
   },
-  /** Off by default, so that the user's local programs need no secret. */
   requireToken: {
     flag: 'require-token',
     heading: 'TLS and access',
     ...SWITCH,
-    help: 'programs of the OS user that runs the node need a token too',
+    help: 'every caller of this node needs a token, even if access is open',
   },
-  /** If the option is null, access is `open`. */
+  /** If the option is null, the feature level decides (node/local/node-access.ts). */
   access: {
     flag: 'access',
     heading: 'TLS and access',
     ...choice<AccessSetting>(...ACCESS_SETTINGS),
     takes: 'LEVEL',
     absent: null,
-    help: 'strict: every caller needs a token or a user, and apps and roaming users get only their grants. The default is open',
+    help: "open: local programs of the node's OS user need no token. The default is strict",
   },
   /**
    * This option is for clients that cannot send a password without TLS. The first network that has
@@ -945,7 +944,7 @@ export function overruledFlags(
     const flag = flagOf(name)
     const mine = options[name]
     const theirs = settings[name]
-    if (name === 'access' && mine !== null && mine !== 'open' && theirs === undefined)
+    if (name === 'access' && mine === 'open' && theirs === undefined)
       return [
         advice`--access ${mine} holds only on this node; set it for all: ${onCluster(`config set access=${mine}`)}`,
       ]

@@ -19,6 +19,11 @@ export const FUNCTIONS_PREFIX = 'functions/'
 export const ASSETS_BUCKET = 'fn.assets'
 /** The name of each bucket of an app or a volume begins with one of these. */
 export const APP_BUCKETS_STARTS = ['fn', VOLUME_BUCKET_PREFIX]
+
+export function mayBeOfApp(bucket: string): boolean {
+  return APP_BUCKETS_STARTS.some((one) => bucket.startsWith(one))
+}
+
 /**
  * The form of an asset's key. A user may have created a bucket with the name ASSETS_BUCKET earlier,
  * so files with other keys in it are ordinary ones.

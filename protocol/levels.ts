@@ -39,3 +39,6 @@ export const MEMORY_LIMIT_LEVEL = 5
 export const LONG_APPEND_LEVEL = 6
 /** Below it, the note of a purge does not drop the history of changes. */
 export const PURGE_LEVEL = 6
+
+/** Below it, a wide range also deletes the keys of apps and volumes (own-keys.ts). */
+export const OWN_KEYS_LEVEL = 8

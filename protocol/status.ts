@@ -120,10 +120,14 @@ export interface NodeStatus {
   /** The values of this node's `--network-user`. Absent if it has none. */
   readonly networkUsers?: readonly string[]
   /**
-   * The setting `access` on this node, and in `open` the names of the permissions that it still
-   * gives and `strict` would not, such as `local-programs`.
+   * The setting `access` on this node. `open` has `local-programs` if those need no token. During
+   * an upgrade, `ending` names the callers that will be refused when it is done.
    */
-  readonly access?: { readonly setting: string; readonly open: readonly string[] }
+  readonly access?: {
+    readonly setting: string
+    readonly open: readonly string[]
+    readonly ending?: readonly string[]
+  }
   /**
    * Present while the node replays its log after a start. Until the replay ends, the members, files
    * and backups in this status are those of an earlier time.

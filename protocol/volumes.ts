@@ -16,9 +16,9 @@ export const volumeBucketOf = (name: string): string => VOLUME_BUCKET_PREFIX + n
 /** Returns the flags of `user add` that are enough for `run`. */
 export const volumeGrantsOf = (name: string): string =>
   `--write ${volumePrefixOf(name)} --write-bucket ${volumeBucketOf(name)}`
-/** Says why strict access refuses a change of the volume's keys or files. */
+/** Says why a wide grant may not change the volume's keys or files. */
 export const guardedVolumeText = (name: string): string =>
-  `with strict access, a change of the volume ${name} needs the admin token, or a user with only the grants ${volumeGrantsOf(name)}`
+  `a change of the volume ${name} needs the admin token, or a user with only the grants ${volumeGrantsOf(name)}`
 
 /** Says why a change of the volume's own keys is refused. */
 export const ownKeysText = (name: string): Text =>

@@ -55,7 +55,7 @@ import { handOver } from '../node/local/hand-over.ts'
 import { addIPv6 } from '../node/local/ipv6.ts'
 import { listenOnPort } from '../node/local/listen.ts'
 import { leaveEndpoint } from '../node/local/local-endpoint.ts'
-import { accessSettingOf, accessStatusOf, revokedLinksOf } from '../node/local/node-access.ts'
+import { NodeAccess, revokedLinksOf } from '../node/local/node-access.ts'
 import { checkStoredData, memoryGauge } from '../node/local/node-memory.ts'
 import { NodeNetwork } from '../node/local/node-network.ts'
 import { NodePurge } from '../node/local/node-purge.ts'
@@ -228,6 +228,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   })
   readonly #runtime: Runtime
   readonly #gateway: Gateway
+  readonly #access: NodeAccess
   readonly #features = new Features()
   /** Null when the state machine is not the key-value store. */
   readonly #functions: NodeFunctions | null
@@ -326,6 +327,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     this.#network = this.#features.add(this.#makeNetwork())
     this.#streams = this.#makeStreams()
     this.#runtime = this.#makeRuntime(bootId, { machine, whyStarting })
+    this.#access = new NodeAccess(this.#runtime, options)
     log.identify(() => ({
       node: record.name,
       clusterId: this.#runtime.clusterId,
@@ -360,7 +362,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: gatewayLimits(options, this.#memory().bytes),
       delegate: lazyDelegate((user) => this.#clientOf(user)),
       keyValue: machine === null,
-      volumeNames: () => volumes.names,
+      ownKeys: { volumes: () => volumes.names, skipsOwnKeys: () => this.#access.skipsOwnKeys },
+      onTokenless: (request) => this.#access.noteTokenless(request),
       openFiles: withStateDownloads(
         {
           runtime: this.#runtime,
@@ -371,8 +374,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       ),
       revokedLinks: () => revokedLinksOf(this.#runtime),
       locator: derived,
-      acceptProxy: (socket, caller) => proxies.accept(socket, caller),
-      acceptVolumeLink: (socket, caller) => proxies.accept(socket, caller),
+      acceptProxy: (socket, caller) => proxies.accept(socket, caller, 'all'),
+      acceptVolumeLink: (socket, caller) => proxies.accept(socket, caller, 'volumes'),
       etcdVersion: options.etcdVersion,
       etcdOpenMembers: options.etcdOpenMembers,
       tls: this.#certificate?.pair ?? null,
@@ -709,9 +712,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
         stop: () => this.stop(),
       }),
     })
-    features.add({
-      status: () => ({ access: accessStatusOf(runtime, this.#options) }),
-    })
+    features.add(this.#access)
     features.add({
       showAlarms: (alarms) =>
         alarms.show('certificate', this.#certificate?.problemAt(Date.now()) ?? null),
@@ -803,7 +804,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   #tokens(): ReturnType<typeof clientTokens> {
     return {
       ...clientTokens(this.#derived, this.#runtime.clientAccess),
-      access: accessSettingOf(this.#runtime, this.#options),
+      access: this.#access.setting,
     }
   }
 

@@ -21,8 +21,8 @@ interface AdminTarget {
 export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIONS> {
   return {
     async token({ role = 'write' }) {
-      const { tokens, epoch, access } = node.tokens()
-      return { role, epoch, token: tokens[role], ...(access === 'strict' && { isStrict: true }) }
+      const { tokens, epoch } = node.tokens()
+      return { role, epoch, token: tokens[role] }
     },
     flags: async ({ shared }) =>
       shared === true ? { shared: node.sharedFlags() } : [...node.flags],

@@ -86,11 +86,7 @@ export async function createNode(
   const location = { data: given.get('data')?.text ?? null, dataRoot: dataRoot() }
   const settled = await settleTopic(topicInText(topic), location)
   const { isPhrase } = parseTopic(settled.topic)
-  // A program that embeds a node gets restore points only if it asks for them.
-  const resolved = {
-    ...resolveOptions(given, { topic: settled.topic, isPhrase, isTty: false }),
-    ...(!given.has('restore-points') && { restorePoints: 'off' }),
-  }
+  const resolved = resolveOptions(given, { topic: settled.topic, isPhrase, isTty: false })
   const own = (machine ?? null) === null ? null : machineOf(machine)
   if (typeof own === 'string') {
     throw new UsageError(`"machine" has no ${own}(): make one with defineMachine`)

@@ -213,8 +213,7 @@ async function headFor(
     clusterId,
     foundingSet: [member.nodeKey],
     featureLevel: FEATURE_LEVEL,
-    // The lost configuration may have had the setting `access=strict`, so choose the safe setting.
-    settings: { access: 'strict' },
+    settings: {},
     reason: SALVAGED,
     configuration: {
       voters: [UNUSED_MEMBER_ID],
@@ -227,7 +226,6 @@ async function headFor(
   const meta = { clusterId, index, term: 1, configuration: { index, payload } }
   const lines = [
     `${lost}, so set them again. If you have ever rotated the secret, do so again: until then the topic alone admits nodes.`,
-    advice`Access is strict now. If it was not, run: ${onCluster('config set access=open')}`,
   ]
   return [{ meta, logTimeMs: 0 }, lines]
 }

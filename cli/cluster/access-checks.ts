@@ -3,14 +3,14 @@
  * expect.
  */
 
-import { onCluster } from '../../base/pure/advice.ts'
+import { onCluster, onMachine } from '../../base/pure/advice.ts'
 import type { NodeStatus } from '../../client/client.ts'
 import { step } from '../../diagnosis/diagnosis.ts'
-import { GAPS, type Gap } from '../../protocol/access-setting.ts'
+import { OPEN_ACCESS } from '../../protocol/access-setting.ts'
 import { type Check, check } from './machine-checks.ts'
 
 export function accessChecks(statuses: readonly NodeStatus[]): Check[] {
-  return [...statuses.flatMap(networkUserChecks), ...gapChecks(statuses)]
+  return [...statuses.flatMap(networkUserChecks), ...settingChecks(statuses)]
 }
 
 function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
@@ -20,22 +20,21 @@ function networkUserChecks({ name, networkUsers = [] }: NodeStatus): Check[] {
   return [check('access', 'warning', detail, look)]
 }
 
-/**
- * Reports the ways in which the `access` setting lets callers in. A status has no `access` field if
- * the user's grants are too narrow to see it.
- */
-function gapChecks(statuses: readonly NodeStatus[]): Check[] {
-  const known = statuses.filter(({ access, clusterId }) => access && clusterId !== null)
+/** A status has no `access` field if the user's grants are too narrow to see it. */
+function settingChecks(statuses: readonly NodeStatus[]): Check[] {
+  const known = statuses.flatMap(({ access, clusterId }) => (clusterId !== null && access) || [])
   if (known.length === 0) return []
-  const open = new Set(known.flatMap(({ access }) => access?.open ?? []))
-  if (open.size === 0)
-    return [
-      check('access', 'ok', `access is ${known[0]?.access?.setting}, and leaves nothing open`),
+  const ending = new Set(known.flatMap(({ ending = [] }) => ending))
+  if (ending.size > 0) {
+    const detail = `when all members run this version, they refuse ${[...ending].join('; ')}`
+    const steps = [
+      step('Give each such program a token', onMachine('a member', 'token')),
+      step('See the grants of users and apps, and add what they need', onCluster('user list')),
     ]
-  const close = step(
-    'If no program relies on that, close it all',
-    onCluster('config set access=strict'),
-  )
-  const texts = [...open].map((gap) => GAPS[gap as Gap] ?? gap)
-  return [check('access', 'warning', `access is not strict: ${texts.join('; ')}`, close)]
+    return [check('access', 'warning', detail, ...steps)]
+  }
+  if (!known.some(({ open }) => open.includes('local-programs')))
+    return [check('access', 'ok', 'every caller needs a token')]
+  const close = step('If no program relies on that, end it', onCluster('config set access=strict'))
+  return [check('access', 'warning', `access is open: ${OPEN_ACCESS}`, close)]
 }

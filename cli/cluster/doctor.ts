@@ -37,7 +37,6 @@ import {
   checkUdp,
 } from './machine-checks.ts'
 import { networkChecks } from './network-checks.ts'
-import { checkProxies } from './proxy-check.ts'
 import { type Look, paintOf, stepLines, wrapped } from './status-screen.ts'
 
 const MARKS = {
@@ -65,12 +64,8 @@ export const doctor: Run = async (invocation) => {
   for (const directory of onePerDisk(nodes, dataRoot(invocation.io.env))) {
     checks.push(await checkFreeSpace(directory), await checkFsync(directory))
   }
-  // These run in parallel, because each waits for the full timeout if a node does not answer.
-  const [asked, proxies] = await Promise.all([
-    askNodes(invocation, nodes),
-    checkProxies(nodes, timeoutOf(invocation)),
-  ])
-  checks.push(...proxies, ...asked.map((one) => one.check))
+  const asked = await askNodes(invocation, nodes)
+  checks.push(...asked.map((one) => one.check))
   const statuses = asked.flatMap(({ status }) => status ?? [])
   checks.push(...accessChecks(statuses))
   const byCluster = new Map(statuses.map((one) => [`${one.topic} ${one.clusterId}`, one]))

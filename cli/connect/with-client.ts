@@ -122,8 +122,8 @@ export async function askLocalNode<T>(
 
 export interface ClientChoices extends Pick<ClientTarget, 'followLeader' | 'operator'> {
   /**
-   * Tries the admin role first, and falls back to the given role. It is for work that changes the
-   * storage of apps, which needs the admin role only if `access` is strict.
+   * Tries the admin role first, and falls back to the given role. It is for work that may change
+   * the storage of apps, which needs the admin role or a grant that names it.
    */
   readonly prefersAdmin?: boolean | undefined
 }

@@ -160,6 +160,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'trust-proxy NET,...': "as join's --functions-trust-proxy",
       'idle D': "as join's --functions-idle",
       unconfined: "as join's --functions-unconfined",
+      'clear-text': 'let apps reach a node of another machine over ws://, unencrypted',
       ...CLIENT,
     },
     load: async () => (await import('./serve.ts')).serve,

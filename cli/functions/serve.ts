@@ -4,6 +4,7 @@ import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { parseDurationMs } from '../../base/duration.ts'
 import { escapeControls } from '../../base/text/escape.ts'
+import { isExposed } from '../../client/connection/addresses.ts'
 import { findCluster } from '../../client/locate/find-cluster.ts'
 import { APPLICATION_FOLDER, dataRoot } from '../../directory/directory.ts'
 import { FUNCTIONS_FOLDER } from '../../directory/file-names.ts'
@@ -31,7 +32,13 @@ export const serve: Run = async (invocation) => {
   const { listener, caller, wasEmpty } = takeHandover()
   tuneV8ForServer()
   const { FunctionHost } = await import('../../functions/host/host.ts')
-  const { urls, tls = {} } = await findCluster(invocation)
+  const { urls, tls = {}, local } = await findCluster(invocation)
+  const exposed = local === undefined && urls.find(isExposed)
+  if (exposed && !switchFlag(invocation, 'clear-text'))
+    throw new UsageError(
+      `the apps would send their tokens and data to ${exposed} in clear text`,
+      'Run this beside a node, connect with wss://, or allow it with --clear-text',
+    )
   const { io } = invocation
   const log = (name: string, line: string): void => {
     io.stdout.write(`${name}: ${escapeControls(line, 'layout')}\n`)

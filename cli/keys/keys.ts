@@ -135,14 +135,16 @@ export async function planDeletion(
   const first: KvItem[] = []
   // Imported lazily, so that the commands that need no plan start faster.
   const planned = new (await import('../../backup/undo/planned.ts')).PlannedVersions()
+  const isCovered = await coveredBy(client, key, view)
   for await (const item of client.listBytes(key, { keysOnly: true })) {
+    if (!isCovered(item)) continue
     planned.set(item.key, item.revision)
     if (first.length < LOOKED_AT_MAX) first.push(item)
     if (planned.size <= EXAMPLES_MAX) examples.push(`  ${wordFor(item.key)}`)
   }
   const deleted = planned.size
   if (deleted > EXAMPLES_MAX) examples.push(`  and ${deleted - EXAMPLES_MAX} more`)
-  const guard = deleted === 0 ? null : await guardOf(client, { key, isWithoutPoint }, first, view)
+  const guard = deleted === 0 ? null : await guardOf({ key, isWithoutPoint }, first)
   const what = [
     `This deletes ${deleted} ${deleted === 1 ? 'key' : 'keys'} with the prefix ${name}`,
     ...examples,
@@ -173,8 +175,10 @@ async function deleteAdmitted(
   client: ShellClient,
   prefix: BytesLike,
   isAdmitted: (item: KvItem) => boolean,
-  { signal }: View,
+  view: View,
 ): Promise<Deleted> {
+  const { signal } = view
+  const isCovered = await coveredBy(client, prefix, view)
   const result = { deleted: 0, revision: 0, kept: [] as Uint8Array[] }
   const remove = async ({ key, revision, lease }: KvItem): Promise<void> => {
     // A key with a lease may be a lock's claim. `delete` fails on a claim, whereas `deleteRange`
@@ -217,7 +221,7 @@ async function deleteAdmitted(
       late = [],
       leased = [],
       plain = [],
-    } = Object.groupBy(items, (item) =>
+    } = Object.groupBy(items.filter(isCovered), (item) =>
       !isAdmitted(item) ? 'late' : item.lease > 0 ? 'leased' : 'plain',
     )
     result.kept.push(...late.map(({ key }) => key))
@@ -241,20 +245,19 @@ type DeletedKeys = Pick<WriteArguments, 'key'> & {
   readonly isWider?: boolean
 }
 
+const coveredBy: typeof import('../undo/before-delete.ts').coveredBy = async (...given) =>
+  (await import('../undo/before-delete.ts')).coveredBy(...given)
+
 /**
  * Creates the guard that takes a restore point before a delete. Its module is imported lazily, so
  * that the other commands start faster.
  */
 async function guardOf(
-  client: ShellClient,
   { key, isWithoutPoint, isWider = false }: DeletedKeys,
   items: readonly KvItem[],
-  { signal }: View,
 ): Promise<DeleteGuard> {
-  const { DeleteGuard, keysUnder, requireNoVolume } = await import('../undo/before-delete.ts')
-  const deleted = isWider ? [] : items
-  await requireNoVolume(client, deleted, { signal })
-  return new DeleteGuard({ ...keysUnder(key, deleted), isWider }, isWithoutPoint)
+  const { DeleteGuard, keysUnder } = await import('../undo/before-delete.ts')
+  return new DeleteGuard({ ...keysUnder(key, items), isWider }, isWithoutPoint)
 }
 
 /**
@@ -279,7 +282,10 @@ export async function afterPoint<T>(
     .catch((error) => (error?.code === 'unauthorised' ? null : Promise.reject(error)))
   const held = page?.revision ?? null
   if (page?.items.length === 0) return remove(held)
-  const guard = await guardOf(client, deletion, page?.items ?? [], view)
+  const items = deletion.isWider
+    ? []
+    : page?.items.filter(await coveredBy(client, deletion.key, view))
+  const guard = await guardOf(deletion, items ?? [])
   return guard.run(client, view, (hasPoint) => remove(hasPoint ? held : null))
 }
 

@@ -68,12 +68,6 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
       program,
       `backup schedule ${folder ?? '~/raft-p2p-backups'} --key-file ${keyFile}${data}`,
     )
-  if (node.status().access?.open.length)
-    add(
-      'Require a token of local programs, and limit apps and roaming users to their grants',
-      program,
-      `config set access=strict${data}`,
-    )
   const isFetched = liesInCache(process.argv[1] ?? '')
   if (process.platform === 'linux' && !runsInContainer(launch))
     add(

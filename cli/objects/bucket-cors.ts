@@ -1,5 +1,7 @@
 /** `bucket cors`: lists, adds and removes the origins whose pages may use a bucket. */
+
 import { callAdmin } from '../../client/admin/call.ts'
+import { mayBeOfApp } from '../../protocol/app-storage.ts'
 import { type Run, report, switchFlag, UsageError } from '../command.ts'
 import { bucketOf } from './paths.ts'
 import { withFiles } from './requests.ts'
@@ -10,8 +12,11 @@ export const cors: Run = async (invocation) => {
   const isAllowed = !switchFlag(invocation, 'remove')
   if (!isAllowed && given.length === 0)
     throw new UsageError('--remove needs an origin, but none was given')
-  const origins = await withFiles(invocation, 'write', (client) =>
-    callAdmin(client, 'buckets.cors', { bucket, origins: given, isAllowed }),
+  const origins = await withFiles(
+    invocation,
+    'write',
+    (client) => callAdmin(client, 'buckets.cors', { bucket, origins: given, isAllowed }),
+    mayBeOfApp(bucket),
   )
   return report(invocation, { bucket, origins }, [
     origins.length === 0

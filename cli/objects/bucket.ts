@@ -4,16 +4,14 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import { timeText } from '../../base/pure/amounts.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
-import type { Client } from '../../client/client.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
-import { appPartAt } from '../../protocol/app-storage.ts'
+import { appPartAt, mayBeOfApp } from '../../protocol/app-storage.ts'
 import { R2_PREFIX } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,
   failureOf,
-  markDone,
   type Run,
   report,
   switchFlag,
@@ -23,8 +21,8 @@ import { mayRun } from '../connect/operation.ts'
 import { suggestingStale } from '../connect/stale-hint.ts'
 import { mayProceed } from '../output/confirm.ts'
 import { alignedLines } from '../output/tables.ts'
-import { bucketOf, type ObjectPath, pathOf, pathText } from './paths.ts'
-import { ask, pagesOf, withFiles } from './requests.ts'
+import { bucketOf, pathOf, pathText } from './paths.ts'
+import { ask, withFiles } from './requests.ts'
 
 export const create: Run = async (invocation) => {
   const bucket = bucketOf(invocation.args[0])
@@ -87,13 +85,22 @@ export function setPublic(isPublic: boolean): Run {
     ]
     if (!(await mayProceed(invocation, { what, isMinor: !endsAcls, wasUnasked: true })))
       return EXIT.ok
-    const closed = await withFiles(invocation, 'write', async (client) => {
-      if (prefix === '') await callAdmin(client, 'buckets.public', { bucket, isPublic })
-      else await callAdmin(client, 'buckets.public-prefix', { ...path, isPublic })
-      if (!endsAcls) return null
-      markDone(invocation, `${pathText(path)} is private, except for objects with a public ACL`)
-      return closeObjects(client, path)
-    })
+    const answer = await withFiles(
+      invocation,
+      'write',
+      (client) =>
+        prefix === ''
+          ? callAdmin(client, 'buckets.public', { bucket, isPublic })
+          : callAdmin(client, 'buckets.public-prefix', { ...path, isPublic }),
+      mayBeOfApp(bucket),
+    )
+    const closed: number | undefined = answer?.closed
+    if (endsAcls && closed === undefined)
+      throw new CommandError(
+        'unsupported',
+        'the node is older than this command, so objects with a public ACL are still public',
+        'Upgrade the node, and run the command again',
+      )
     const isLimited = appPartAt(bucket, prefix) === 'state'
     const value = { bucket, ...(prefix && { prefix }), isPublic, ...(endsAcls && { closed }) }
     const acls = closed ? ` Objects that have lost the ACL public-read: ${closed}.` : ''
@@ -106,24 +113,6 @@ export function setPublic(isPublic: boolean): Run {
         : []),
     ])
   }
-}
-
-/**
- * Removes the ACL public-read from each object at `path`, and returns how many had it. The bucket
- * or prefix is already private, so any public object there has that ACL.
- */
-async function closeObjects(client: Client, path: ObjectPath): Promise<number> {
-  let count = 0
-  for await (const { files } of pagesOf(client, path, '')) {
-    for (const { key } of files.filter(({ isPublic }) => isPublic)) {
-      await callAdmin(client, 'files.close', { bucket: path.bucket, key }).then(
-        () => count++,
-        // The object was deleted meanwhile.
-        (error) => error?.code === 'not-found' || Promise.reject(error),
-      )
-    }
-  }
-  return count
 }
 
 export const remove: Run = async (invocation) => {

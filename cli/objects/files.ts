@@ -8,7 +8,7 @@ import type { Client } from '../../client/client.ts'
 import { repeatedly, versionOf } from '../../client/files/requests.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { counted } from '../../diagnosis/objects.ts'
-import { APP_BUCKETS_STARTS, appWarningOf } from '../../protocol/app-storage.ts'
+import { appWarningOf, mayBeOfApp } from '../../protocol/app-storage.ts'
 import type { FileInfo } from '../../protocol/objects.ts'
 import { VOLUME_BUCKET_PREFIX } from '../../protocol/volumes.ts'
 import {
@@ -94,7 +94,7 @@ export const rm: Run = async (invocation) => {
       await callAdmin(client, 'files.remove', { bucket: path.bucket, keys: [path.key] })
       return report(invocation, value, [`Removed ${pathText(path)}`])
     },
-    mayBeOfApp(path),
+    mayBeOfApp(path.bucket),
   )
 }
 
@@ -162,7 +162,7 @@ const removeFolder: Run = async (invocation) => {
         })
       return guard.run(client, view, removeAll)
     },
-    mayBeOfApp(path),
+    mayBeOfApp(path.bucket),
   )
   return report(invocation, { bucket: path.bucket, prefix: path.key, removed, ...outcome.json }, [
     `Removed ${counted(removed, 'object')} from ${pathText(path)}`,
@@ -170,12 +170,8 @@ const removeFolder: Run = async (invocation) => {
   ])
 }
 
-function mayBeOfApp({ bucket }: ObjectPath): boolean {
-  return APP_BUCKETS_STARTS.some((one) => bucket.startsWith(one))
-}
-
 async function appWarningAt(client: Client, path: ObjectPath): Promise<string[]> {
-  if (!mayBeOfApp(path)) return []
+  if (!mayBeOfApp(path.bucket)) return []
   const { bucket, key } = path
   const info = (await ask(client, 'buckets.list', {})).find(({ name }) => name === bucket)
   const warning = info && appWarningOf(info, key)

@@ -6,10 +6,9 @@ import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { takeHead } from '../../base/streams.ts'
-import { tokenWebSocket } from '../../client/connect-to.ts'
+import { linkTokenFor, tokenWebSocket } from '../../client/connect-to.ts'
 import type { Target } from '../../client/locate/find-cluster.ts'
 import { SUBPROTOCOL, TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
-import { roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import {
   decodeRoute,
   encodeRoute,
@@ -33,7 +32,7 @@ export class VolumeLinks implements Links {
   /** It connects with the same credentials as the command's client. */
   static async start(name: string, target: Target): Promise<VolumeLinks> {
     const { token, tls = {}, local } = target
-    const user = roamingTokenOf(token)
+    const user = linkTokenFor(token, target)
     const capability = user?.capability ?? (token === null ? await target.proof() : null)
     if (capability !== null) {
       await loadNativeCode()

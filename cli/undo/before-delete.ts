@@ -8,8 +8,11 @@ import { CommandError, failureOf } from '../../base/command-error.ts'
 import { advice, plain, type Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { undoPrefixOf, type WayBack, wayBackFrom } from '../../client/admin/before-delete.ts'
-import type { Client, KvItem } from '../../client/client.ts'
+import type { BytesLike, Client, KvItem } from '../../client/client.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
+import { isInRange, rangeOf } from '../../protocol/kv/keys.ts'
+import { toBytes } from '../../protocol/kv/transaction.ts'
+import { overlaps, VOLUME_KEYS, withoutOwnKeys } from '../../protocol/own-keys.ts'
 import { ownKeysText, volumeKeyOf } from '../../protocol/volumes.ts'
 import type { ShellClient, View } from '../output/types.ts'
 
@@ -104,21 +107,25 @@ export class DeleteGuard {
 }
 
 /**
- * Throws if a volume's base or log is among these keys, before a restore point is taken for a
- * delete that the node would refuse. A user's key may have such a name too, so it asks which
- * volumes exist.
+ * Returns whether a delete of this prefix covers a key, which is false for the keys of apps and
+ * volumes that it skips. Throws if it would delete a volume's base or log, before a restore point
+ * is taken for a delete that the node would refuse.
  */
-export async function requireNoVolume(
+export async function coveredBy(
   client: ShellClient,
-  items: readonly KvItem[],
+  prefix: BytesLike,
   { signal }: Pick<View, 'signal'>,
-): Promise<void> {
-  const keys = items.flatMap(({ key }) => volumeKeyOf(key) ?? [])
-  const named = new Set(keys.filter(({ role }) => role !== 'leased').map(({ name }) => name))
-  if (named.size === 0) return
-  const { volumes = [] } = await client.status({ signal })
-  const volume = volumes.find(({ name }) => named.has(name))
-  if (volume !== undefined) throw new CommandError('unsafe', ownKeysText(volume.name))
+): Promise<(item: KvItem) => boolean> {
+  const range = rangeOf(toBytes(prefix))
+  const { volumes = [] } = overlaps(range, VOLUME_KEYS) ? await client.status({ signal }) : {}
+  const parts = withoutOwnKeys(range, () => volumes.map(({ name }) => name))
+  return ({ key }) => {
+    if (!parts.some((part) => isInRange(key, part))) return false
+    const { name, role } = volumeKeyOf(key) ?? {}
+    const volume = role !== 'leased' && volumes.find((one) => one.name === name)
+    if (volume) throw new CommandError('unsafe', ownKeysText(volume.name))
+    return true
+  }
 }
 
 /**

@@ -2,6 +2,7 @@
  * The node addresses that a client knows: those that it was given, and those that it learned from
  * the cluster.
  */
+import { staysOnMachine } from '../../base/pure/loopback.ts'
 import { CLIENT_PATH } from '../../protocol/protocol.ts'
 import type { LeaderInfo } from '../../protocol/status.ts'
 
@@ -27,6 +28,12 @@ export function clientUrl(address: string): string {
   url.pathname = path.endsWith(CLIENT_PATH) ? path : path + CLIENT_PATH
   url.hash = ''
   return url.href
+}
+
+/** Whether a token that is sent to this address would cross a network in clear text. */
+export function isExposed(address: string): boolean {
+  const { protocol, hostname } = new URL(clientUrl(address))
+  return protocol === 'ws:' && !staysOnMachine(hostname) && hostname !== '0.0.0.0'
 }
 
 /** Normalises an address that a node reported. Returns null when it is invalid. */

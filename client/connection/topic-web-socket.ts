@@ -16,7 +16,7 @@ import {
 } from '../../protocol/secure/client-hello.ts'
 import { CLIENT_KEY_BYTES, clientProof } from '../../protocol/secure/client-key.ts'
 import { NoiseChannel } from '../../protocol/secure/noise-channel.ts'
-import { NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
+import { ALIAS_PREFIX, NO_SUCH_TOKEN, NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
 import { WRONG_TOPIC } from '../../protocol/secure/topic.ts'
 import { type ProofStep, TopicProof } from '../../protocol/secure/topic-proof.ts'
 import {
@@ -32,7 +32,7 @@ export interface TopicAccess {
   /** The link capability: the 32-byte key, derived from the topic, that both ends prove to know. */
   readonly capability: Uint8Array
   /**
-   * Set if the client has a user's roaming token in place of the topic
+   * Set if the client has a token in place of the topic
    * (protocol/secure/roaming-token.ts). The capability is then derived from that token.
    */
   readonly user?: { readonly name: string; readonly token: string }
@@ -61,7 +61,8 @@ const ANSWER_BYTES_MAX = 256 * 1024 * 1024
 /** HTTP's 401 in the range of WebSocket codes that is free for applications. */
 const CLOSE_UNAUTHORISED = 4401
 const CLOSE_ABNORMAL = 1006
-const USER_UNANSWERED = 'the node does not answer a roaming token: it is not ready'
+const USER_UNANSWERED = 'the node cannot check this token yet: it is not ready'
+const NO_LINK_FOR_TOKEN = `${NO_SUCH_TOKEN}. If the node is older than 0.8.0, upgrade it`
 
 export function topicWebSocket(access: TopicAccess): WebSocketConstructor {
   const { keys = [] } = access
@@ -199,7 +200,7 @@ class TopicWebSocket {
       this.#access.finder?.tokenRefused()
       this.#end(
         this.#isNamed || this.#isPunched ? CLOSE_UNAUTHORISED : CLOSE_ABNORMAL,
-        NO_SUCH_USER,
+        this.#access.user.name.startsWith(ALIAS_PREFIX) ? NO_LINK_FOR_TOKEN : NO_SUCH_USER,
       )
     } else if (this.#isNamed) this.#end(CLOSE_UNAUTHORISED, WRONG_TOPIC)
     else this.#end(CLOSE_ABNORMAL, 'a machine of another cluster answers there')

@@ -88,6 +88,7 @@ export const METHODS = {
 
 export const CONNECT = {
   token: TEXT,
+  clearText: FLAG,
   WebSocket: FUNCTION,
   clusterId: TEXT,
   followLeader: FLAG,

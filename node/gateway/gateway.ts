@@ -27,7 +27,7 @@ import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import { useBinaryFrames } from '../../protocol/secure/binary-frames.ts'
 import type { Channel } from '../../protocol/secure/channel.ts'
 import type { ClientHello } from '../../protocol/secure/client-hello.ts'
-import { type Locator, NO_SUCH_USER } from '../../protocol/secure/roaming-token.ts'
+import { type Locator, NO_SUCH_TOKEN, roamingTokenOf } from '../../protocol/secure/roaming-token.ts'
 import { WebSocketOverChannel } from '../../protocol/secure/web-socket-over-channel.ts'
 import { VOLUME_LINK_PROTOCOL } from '../../protocol/volumes.ts'
 import type { Service, Traces } from '../service.ts'
@@ -62,6 +62,7 @@ import {
 import { Wire } from './http/wire/wire.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts'
 import { createPort, type PortTls, secureContextOf } from './port.ts'
+import type { OwnKeys } from './requests/app-keys.ts'
 import {
   errorBody,
   Refusal,
@@ -91,7 +92,7 @@ export interface GatewayOptions extends TokenEpochs {
    */
   readonly delegate: FindDelegate
   readonly traces?: Traces | undefined
-  /** Requires a token even from local programs that run as the node's OS user. */
+  /** Requires a token of every caller, even if `access` is `open`. */
   readonly requireToken: boolean
   readonly networkUsers?: readonly NetworkUser[]
   /** Tells whether a local caller runs as the node's OS user. The default asks the kernel. */
@@ -109,14 +110,15 @@ export interface GatewayOptions extends TokenEpochs {
    * operations and queries mean. Default true.
    */
   readonly keyValue?: boolean
-  readonly volumeNames?: () => readonly string[]
+  readonly ownKeys?: OwnKeys
+  readonly onTokenless?: AccessOptions['onTokenless']
   readonly etcdVersion?: string
   readonly etcdOpenMembers?: boolean
   readonly locator?: Locator
   /** Takes over the link of a `raft-p2p proxy` after it has been authenticated. */
   readonly acceptProxy?: (socket: WebSocketOverChannel, caller: Caller) => void
   /** Takes the link of a `raft-p2p run` that has connected with a token. */
-  readonly acceptVolumeLink?: (socket: WebSocket, caller: Caller) => void
+  readonly acceptVolumeLink?: (socket: WebSocket | WebSocketOverChannel, caller: Caller) => void
   readonly openFiles?: OpenFiles | undefined
   /** Returns the revoked links to files, as the configuration stores them (REVOKED_LINKS_NOTE). */
   readonly revokedLinks?: () => string
@@ -213,8 +215,7 @@ export class Gateway {
       roleAccess: (request) => this.#access(request),
       isProxied: (socket) => this.#isProxied(socket),
     })
-    this.#store.isStrict = keyValue && options.access === 'strict'
-    if (options.volumeNames) this.#store.volumeNames = options.volumeNames
+    if (options.ownKeys) this.#store.ownKeys = options.ownKeys
     this.#store.users.locator = options.locator
     this.#store.users.onChange = (call, change, isCertain) =>
       options.log('info', 'access.changed', { ...describeChange(call, change), isCertain })
@@ -342,7 +343,7 @@ export class Gateway {
   }
 
   /**
-   * Returns what a client with a roaming token of this user must prove in place of the topic
+   * Returns what a client with the token of this user or alias must prove in place of the topic
    * (protocol/secure/roaming-token.ts).
    */
   capabilityOf(user: string): Uint8Array | null {
@@ -353,7 +354,6 @@ export class Gateway {
   renewTokens(tokens: TokenEpochs): void {
     this.#accessOptions = { ...this.#accessOptions, ...tokens }
     this.#access = createAccess(this.#accessOptions, this.#isSameUser)
-    this.#store.isStrict = this.#options.keyValue !== false && tokens.access === 'strict'
     this.#epochs.renew()
     this.#clients.renew(tokens)
     this.#endExpired()
@@ -393,11 +393,11 @@ export class Gateway {
             origin: null,
             ...(epoch !== undefined && { epoch }),
           }
-    const caller = token === undefined ? byTopic : this.#userAccess.byRoamingToken(token)
+    const caller = token === undefined ? byTopic : this.#userAccess.byLinkToken(token)
     if (caller === null)
-      return socket.close(4401, token === undefined ? plain(TOPIC_ALONE) : NO_SUCH_USER)
+      return socket.close(4401, token === undefined ? plain(TOPIC_ALONE) : NO_SUCH_TOKEN)
     const { role, user } = caller
-    const mayBeAdmin = user ? role === 'admin' : !isEarlier
+    const mayBeAdmin = token !== undefined ? role === 'admin' : !isEarlier
     const wanted = operator ? 'operator' : role === 'admin' ? 'admin' : 'ordinary'
     const leave = this.#connections.admitLinked(mayBeAdmin ? wanted : 'ordinary')
     if (leave === null) return socket.close(1013, TOO_MANY_CLIENTS)
@@ -406,8 +406,12 @@ export class Gateway {
       this.#linked.delete(socket)
       leave()
     })
-    if (caller.epoch !== undefined) void this.#epochs.bequeathTo(socket, caller)
-    if (isProxy) this.#options.acceptProxy?.(socket, caller)
+    // A token ends with its epoch, so its holder inherits no key.
+    if (token === undefined && byTopic?.epoch !== undefined)
+      void this.#epochs.bequeathTo(socket, byTopic)
+    const { acceptProxy, acceptVolumeLink } = this.#options
+    const mayRoam = token === undefined || roamingTokenOf(token) !== null
+    if (isProxy) (mayRoam ? acceptProxy : acceptVolumeLink)?.(socket, caller)
     else this.#acceptClient(socket, { role, user, epoch: () => caller.epoch, origin: LINKED })
   }
 
@@ -732,7 +736,7 @@ export class Gateway {
     if (this.#options.tls || isLoopbackHost(host)) return
     this.#warnOnce('gateway.clear-text', {
       host,
-      detail: 'clients that are not on this machine send their tokens in clear',
+      detail: 'HTTP and etcd clients on other machines send their tokens in clear text',
       advice: 'give --tls-cert and --tls-key, or put a proxy with TLS in front',
     })
   }

@@ -82,7 +82,7 @@ export class Admission {
    */
   readonly #uninvited = new Map<PeerId, number>()
   #access = ''
-  #recoveredSetting: unknown
+  #recoveredRecord: ConfigurationRecord | null = null
   #recovered: AccessRecord | undefined
   #interimSecret: string | undefined
 
@@ -147,16 +147,15 @@ export class Admission {
    */
   recovered(record: ConfigurationRecord | null): void {
     this.#recovered = record?.access
-    this.#recoveredSetting = record?.settings.access
+    this.#recoveredRecord = record
   }
 
   /**
-   * The setting `access` of the newest configuration. The committed one may be older after a
-   * restart, and must not undo a stricter setting.
+   * The newest configuration, which decides the setting `access`. The committed one may be older
+   * after a restart, and must not undo a stricter setting.
    */
-  get accessSetting(): unknown {
-    const record = this.#parts.replica()?.raft.log.configuration?.record
-    return record ? record.settings.access : this.#recoveredSetting
+  get newestRecord(): ConfigurationRecord | null {
+    return this.#parts.replica()?.raft.log.configuration?.record ?? this.#recoveredRecord
   }
 
   /** The secrets that clients must prove knowledge of. */
@@ -188,7 +187,8 @@ export class Admission {
 
   #noteAccess(): void {
     const access = this.clientAccess
-    const text = `${access.present.epoch} ${access.present.secret} ${access.earlier?.epoch} ${this.accessSetting}`
+    const record = this.newestRecord
+    const text = `${access.present.epoch} ${access.present.secret} ${access.earlier?.epoch} ${record?.settings.access} ${record?.featureLevel}`
     if (text === this.#access) return
     this.#access = text
     this.#parts.node.accessChanged?.()

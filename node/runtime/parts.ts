@@ -79,7 +79,7 @@ export interface RuntimeParts {
   readonly fatal: (code: string, message: Text) => void
   /** The invitation that this node was started with: 32 hex digits. */
   readonly invitation?: string | null
-  /** Called when `Runtime.clientAccess` or `accessSetting` has changed. */
+  /** Called when `Runtime.clientAccess` or the setting `access` may have changed. */
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
   /** The node's features, which add to its status and alarms. Absent in the simulator. */

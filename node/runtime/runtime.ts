@@ -274,8 +274,8 @@ export class Runtime implements Service, TransportEvents {
     return this.#admission.clientAccess
   }
 
-  get accessSetting(): unknown {
-    return this.#admission.accessSetting
+  get newestRecord(): Admission['newestRecord'] {
+    return this.#admission.newestRecord
   }
 
   /** The replicated settings, null before there are any. */

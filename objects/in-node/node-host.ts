@@ -1,7 +1,6 @@
 /** Gives the object store (objects/) this node's replicated state, links, disk and clocks. */
 import { randomBytes } from 'node:crypto'
 import { SessionWriter } from '../../node/gateway/requests/session-writer.ts'
-import { accessSettingOf } from '../../node/local/node-access.ts'
 import { type PeerIdentity, peerIdOf } from '../../node/raft/types.ts'
 import type { Runtime } from '../../node/runtime/runtime.ts'
 import type { Catalog } from '../../node/state/catalog/catalog.ts'
@@ -108,7 +107,6 @@ export class NodeHost implements Host {
       scrubIntervalMs: options.scrubIntervalMs,
       restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,
       pointsPercent: Number(settings.restorePointsShare ?? options.restorePointsShare),
-      isStrict: accessSettingOf(runtime, options) === 'strict',
     }
   }
 

@@ -11,6 +11,8 @@ import { changePoint, pointGone } from './changing.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
 const RETRY_MS_MAX = 300_000
+/** A cluster without a scheduled point looks for its first data at least this often. */
+const FIRST_MS_MAX = 60_000
 /**
  * The most attempts to take a restore point. One fails if the previous restore point, whose
  * segments it reuses, is removed meanwhile.
@@ -88,6 +90,7 @@ export class PointSchedule {
   readonly #store: ObjectStore
   /** When this node last looked for changes, or started. */
   #lookedMs: number
+  /** Whether that look has found or taken a scheduled point, or has failed. */
   #hasLooked = false
   #isRunning = false
 
@@ -106,6 +109,7 @@ export class PointSchedule {
     this.#isRunning = true
     await this.#takeIfDue(everyMs).catch(({ message }: Error) => {
       this.#lookedMs = host.nowMs() - Math.max(0, everyMs - RETRY_MS_MAX)
+      this.#hasLooked = true
       host.warn('no restore point could be taken', message)
     })
     this.#isRunning = false
@@ -118,10 +122,13 @@ export class PointSchedule {
     const newest = async () =>
       (await host.read(storedPoints)).findLast(({ reason }) => reason === '')
     const last = await newest()
-    // A restart does not postpone the next point, and a new cluster waits one period for its first.
-    if (last === undefined ? isEarly : Math.abs(host.wallClockMs() - last.atMs) < everyMs) return
+    // A restart does not postpone the next point.
+    const isDue =
+      last === undefined
+        ? host.nowMs() >= this.#lookedMs + Math.min(everyMs, FIRST_MS_MAX)
+        : Math.abs(host.wallClockMs() - last.atMs) >= everyMs
+    if (!isDue) return
     this.#lookedMs = host.nowMs()
-    this.#hasLooked = true
     const keys = await host.keysFingerprint()
     const known = (await newest())?.fingerprint
     const isNew = await host.read((catalog) =>
@@ -129,6 +136,7 @@ export class PointSchedule {
         ? keys !== '' || catalog.has(KEYS.buckets)
         : known !== fingerprintOf(catalog, keys),
     )
+    this.#hasLooked = isNew || last !== undefined
     // A full state has a small reserve, which is kept for the restore point that an undo takes
     // first.
     if (isNew && host.stateRoom().freeBytes <= 0) throw errorOfOutcome('catalog-full')

@@ -31,6 +31,12 @@ import { BUCKET, KEY, KEY_PART, READING } from './object-fields.ts'
 import { ADMIN_READ, ADMIN_WRITE, type Rows } from './row.ts'
 
 const CHANGING = { role: 'write', effect: 'write', result: NOTHING } as const
+const PUBLISHING = {
+  ...CHANGING,
+  // Making many objects private takes a change for each one that has a public ACL.
+  timeoutMs: 600_000,
+  result: object({ closed: described(WHOLE, 'how many objects have lost the ACL public-read') }),
+} as const
 const LIMITS = {
   quotaBytes: optional(WHOLE),
   quotaObjects: optional(WHOLE),
@@ -69,14 +75,14 @@ export const BUCKET_OPERATIONS = {
     args: { bucket: BUCKET, isPublic: withDefault(FLAG, false) },
   },
   'buckets.public': {
-    ...CHANGING,
+    ...PUBLISHING,
     summary: 'make a bucket public or private',
     command: 'bucket public',
     filesType: 'setPublic',
     args: { bucket: BUCKET, isPublic: FLAG },
   },
   'buckets.public-prefix': {
-    ...CHANGING,
+    ...PUBLISHING,
     summary: 'make the objects that begin with `key` public or private',
     command: 'bucket public',
     filesType: 'setPublicPrefix',

@@ -4,7 +4,7 @@
  */
 
 import { counted, durationText, sizeText } from '../../base/pure/amounts.ts'
-import { GAPS, type Gap } from '../access-setting.ts'
+import { OPEN_ACCESS } from '../access-setting.ts'
 import { RaftError } from '../errors.ts'
 import type { LayoutPlan } from '../objects.ts'
 import { pointLines } from '../point-text.ts'
@@ -223,8 +223,8 @@ async function changeSettings(
     const status = await node.status()
     if (status.points?.count && Object.keys(ofPoints).length > 0)
       losses.push(...(await retentionLosses(node, ofPoints)))
-    const gaps = access === 'strict' ? (status.access?.open ?? []) : []
-    losses.push(...lost('access', ...gaps.map((gap) => `This ends: ${GAPS[gap as Gap] ?? gap}.`)))
+    if (access === 'strict' && status.access?.open.length)
+      losses.push(...lost('access', `This ends: ${OPEN_ACCESS}.`))
   }
   return { ...(await node.send('config.set', args)), losses }
 }

@@ -16,8 +16,11 @@
  *    that announces the discovery key never gets the token.
  * 3. The client's hello has the token itself. The hash alone must not be enough, because it is also
  *    in snapshots.
+ *
+ * Any other token opens such a link too, to an address that its holder has named. It does not say
+ * who its user is, so in step 1 the client sends an alias that is derived from the token.
  */
-import { createHash, createHmac } from 'node:crypto'
+import { createHmac, hash } from 'node:crypto'
 
 /** What discovery needs to know of a topic. */
 export interface Locator {
@@ -32,6 +35,13 @@ export interface RoamingToken extends Locator {
   readonly capability: Uint8Array
 }
 
+/** What a client needs to open a link with a token. `name` is sent in step 1. */
+export type LinkToken = Pick<RoamingToken, 'token' | 'name' | 'capability'>
+
+/** No user's name begins with this. */
+export const ALIAS_PREFIX = '\0'
+export const NO_SUCH_TOKEN =
+  'this token is not valid here: it is mistyped, from another cluster, or was rotated or revoked'
 export const NO_SUCH_USER =
   'this token belongs to no user: it is mistyped, from another cluster, or was revoked or replaced, or its user was removed'
 const FORM = /^user\.[\w-]{43}\.([\w-]+)\.([\w-]{44})$/
@@ -50,7 +60,7 @@ export function roamingTokenOf(given: string | null | undefined): RoamingToken |
   return {
     token,
     name: Buffer.from(name, 'base64url').toString(),
-    capability: capabilityOfUser(createHash('sha256').update(token).digest('hex')),
+    capability: capabilityOfUser(hash('sha256', token)),
     discoveryKey: locator.subarray(0, -1),
     isPhrase: locator.at(-1) === 1,
   }
@@ -58,4 +68,13 @@ export function roamingTokenOf(given: string | null | undefined): RoamingToken |
 
 export function capabilityOfUser(tokenHash: string): Uint8Array {
   return createHmac('sha256', tokenHash).update('raft-p2p/v1/user-link').digest()
+}
+
+export function aliasOf(tokenHash: string): string {
+  return ALIAS_PREFIX + createHmac('sha256', tokenHash).update('raft-p2p/v1/alias').digest('hex')
+}
+
+export function linkTokenOf(token: string): LinkToken {
+  const tokenHash = hash('sha256', token)
+  return { token, name: aliasOf(tokenHash), capability: capabilityOfUser(tokenHash) }
 }

@@ -67,7 +67,7 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'etcd.members-withheld':
     "Patroni asked for the members without credentials, and was told only this node's address. See [Patroni](../guide/etcd.md#patroni-30). It is logged once.",
   'gateway.clear-text':
-    'The port is open to other machines without TLS: tokens travel in clear text.',
+    'The port is open to other machines without TLS, so HTTP and etcd clients send their tokens in clear text.',
   'gateway.failed': 'The listening socket reported an error.',
   'identity.not-updated': 'The identity file in the data directory could not be written.',
   'leader.changed': 'This node has learned of a change of leader. `leaderId` is the new one.',

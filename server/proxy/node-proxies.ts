@@ -49,9 +49,10 @@ interface NodeProxiesParts extends Omit<VolumeRoutesParts, 'links'> {
 }
 
 interface Link extends VolumeLink {
-  /** It is a plain WebSocket if the caller has proved neither the topic nor a roaming token. */
   readonly socket: WebSocketOverChannel | WebSocket
-  readonly caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'>
+  /** Only a caller that has proved the topic or a roaming token reaches all services. */
+  readonly reach: 'all' | 'volumes'
+  readonly caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser'>
   silentTicks: number
   /** The port at which the proxy serves S3, if it has told that. */
   s3Port?: number
@@ -91,7 +92,7 @@ export class NodeProxies implements Feature {
     }
   }
 
-  accept(socket: Link['socket'], caller: Link['caller']): void {
+  accept(socket: Link['socket'], caller: Link['caller'], reach: Link['reach']): void {
     const tunnels = new Tunnels({
       socket,
       noted: ({ sentMs, s3Port, primaryOf: name, term }) => {
@@ -101,7 +102,7 @@ export class NodeProxies implements Feature {
       },
       opened: (stream) => void this.#serve(link, stream),
     })
-    const link: Link = { socket, tunnels, caller, silentTicks: 0 }
+    const link: Link = { socket, tunnels, caller, reach, silentTicks: 0 }
     this.#links.add(link)
     const events: EventEmitter = socket
     events.on('error', () => {})
@@ -163,7 +164,7 @@ export class NodeProxies implements Feature {
     const name = `${await takeHead(stream, SERVICE_BYTES).catch(() => '')}`.trim()
     if (name === VOLUME_SERVICE && this.#isStillAdmitted(link))
       return this.#volumes.serve(link, stream)
-    const service = 'tellKey' in link.socket && PROXY_SERVICES.find((one) => one === name)
+    const service = link.reach === 'all' && PROXY_SERVICES.find((one) => one === name)
     const dial =
       service && !this.#isDraining && this.#isStillAdmitted(link) && this.#services[service]
     if (dial && service === 'apps' && this.#parts.volumes.names.length > 0)

@@ -46,6 +46,7 @@ export async function openLab(
     }),
     tokens: TOKENS,
     requireToken: false,
+    access: 'open',
     onPeerUpgrade: (_request, socket) => socket.destroy(),
     log: (level, event, fields) => logged.push({ level, event, fields }),
     ...options,

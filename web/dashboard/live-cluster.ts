@@ -153,6 +153,8 @@ export class LiveCluster {
   #connect(): Client {
     return new Client([...this.#answers.value.keys()], {
       token: this.#credentials.token ?? undefined,
+      // The user has agreed to each address that gets the token without encryption.
+      clearText: true,
       clusterId: this.status.value?.clusterId ?? undefined,
       followLeader: false,
     })

@@ -32,10 +32,21 @@ const STORE_VIEWS = { Keys, Buckets, Locks, Watch, Functions, Users }
 type View = (typeof CLUSTER_VIEWS)[number] | keyof typeof STORE_VIEWS
 
 const home = new URL('.', location.href).href.replace(/\/$/, '')
-const live = signal(new LiveCluster(home, takeLinkCredentials() ?? storedCredentials()))
+/** The credentials of a link, while they wait for the user to allow an unencrypted connection. */
+const offered = signal<Credentials | null>(null)
+
+function usableLinkCredentials(): Credentials | null {
+  const given = takeLinkCredentials()
+  if (isSecureContext) return given
+  if (given !== null) offered.value = given
+  return null
+}
+
+const live = signal(new LiveCluster(home, usableLinkCredentials() ?? storedCredentials()))
 const hash = signal(location.hash)
 
 function signIn(credentials: Credentials): void {
+  offered.value = null
   live.value.close()
   live.value = new LiveCluster(home, credentials)
 }
@@ -43,7 +54,9 @@ function signIn(credentials: Credentials): void {
 function Dashboard() {
   const cluster = live.value
   const status = cluster.status.value
-  if (cluster.isRefused.value) return <SignIn hadToken={cluster.hasToken} onSignIn={signIn} />
+  const link = offered.value
+  if (cluster.isRefused.value || link !== null)
+    return <SignIn hadToken={cluster.hasToken && link === null} link={link} onSignIn={signIn} />
   // A cluster that runs a custom state machine has no keys to show.
   const storeViews = status?.machine === null ? (Object.keys(STORE_VIEWS) as View[]) : []
   const views = [...CLUSTER_VIEWS, ...storeViews]
@@ -96,7 +109,7 @@ function Content(props: { cluster: LiveCluster; status: NodeStatus; view: View }
 }
 
 addEventListener('hashchange', () => {
-  const credentials = takeLinkCredentials()
+  const credentials = usableLinkCredentials()
   if (credentials !== null) signIn(credentials)
   hash.value = location.hash
 })

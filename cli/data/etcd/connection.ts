@@ -50,18 +50,6 @@ export class EtcdConnection {
     )
   }
 
-  /**
-   * Whether etcd has authentication enabled. etcd 3.4 lacks the `AuthStatus` call, so there the
-   * answer is whether it has issued a token.
-   */
-  hasAuthentication(): Promise<boolean> {
-    return this.call<{ enabled: boolean }>('Auth/AuthStatus').then(
-      ({ enabled }) => enabled,
-      (error) =>
-        error.code === 'etcd-refused' ? 'token' in this.#metadata : Promise.reject(error),
-    )
-  }
-
   /** Gets a token for the user, if there is a user and etcd has authentication enabled. */
   async logIn(): Promise<void> {
     if (this.#target.login === null) return

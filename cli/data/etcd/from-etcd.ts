@@ -47,19 +47,14 @@ export const fromEtcd: Run = async (invocation) => {
   const settings = settingsOf(invocation)
   const { machine, findings } = await withOutput(invocation, file, async (write) => {
     const etcd = new EtcdConnection(target)
-    const [imported, hasAuthentication] = await copy(invocation, etcd)
-      .then(async (state) => [state, await etcd.hasAuthentication()] as const)
-      .finally(() => etcd.close())
+    const imported = await copy(invocation, etcd).finally(() => etcd.close())
     if (!switchFlag(invocation, 'skip-unsupported')) requireSupported(imported.findings)
-    // An etcd with authentication refuses a client certificate that names no user. The setting
-    // `access=certificates` makes the new cluster do the same.
-    const all = { ...(hasAuthentication && { access: 'certificates' }), ...settings }
     requireFits(imported.machine.bytes, settings.maxStateBytes)
     await withProgress(
       invocation,
       { label: 'saving', unit: 'bytes', total: null },
       async (advance) => {
-        for (const bytes of backupOf(imported.machine, all)) {
+        for (const bytes of backupOf(imported.machine, settings)) {
           await write(bytes)
           advance(bytes.length)
         }

@@ -1,17 +1,18 @@
 /**
- * Decides which callers may use the node, and in which role. By default a local program of the
- * node's own user may read and write without a token. Only the kernel can tell that. The request
- * itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a local
- * browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here may look
- * at the path or log a token.
+ * Decides which callers may use the node, and in which role. With `access=open`, a local program of
+ * the node's own user may read and write without a token. Only the kernel can tell that. The
+ * request itself can only disqualify its caller: Origin and Sec-Fetch-Site reveal a web page in a
+ * local browser, Host reveals DNS rebinding, and forwarding headers reveal a proxy. Nothing here
+ * may look at the path or log a token.
  */
 
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { advice, onMachine } from '../../../base/pure/advice.ts'
+import { advice, onCluster, onMachine } from '../../../base/pure/advice.ts'
 import { isLoopbackHost } from '../../../base/pure/loopback.ts'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
+import { NO_SUCH_TOKEN } from '../../../protocol/secure/roaming-token.ts'
 import { Refusal, refuse } from '../requests/refusal.ts'
 import type { User } from '../requests/users/user-service.ts'
 import type { TokenEpochs, Tokens } from './client-tokens.ts'
@@ -25,6 +26,8 @@ export interface AccessOptions extends TokenEpochs {
    * hosts.
    */
   readonly hosts?: readonly string[]
+  /** Called with the first request of each connection that is admitted without a token. */
+  readonly onTokenless?: ((request: Asking) => void) | undefined
 }
 
 export interface Caller {
@@ -43,8 +46,6 @@ export interface Caller {
    * in the data directory.
    */
   readonly isSameUser?: true
-  /** Set when the caller has only a client certificate without a name. */
-  readonly isNameless?: true
   /**
    * Set when the caller watches with a *ticket*, a signed expiry time that stands in for a token.
    * Returns a signed extension of the ticket's lifetime, to append to the id of each server-sent
@@ -56,14 +57,8 @@ export interface Caller {
 /** The parts of a request that the access rules look at. */
 export type Asking = Pick<IncomingMessage, 'headers' | 'socket' | 'httpVersion' | 'method'>
 
-/**
- * Resolves with the caller, or with the refusal to answer with. With `takesAnyCertificate`, a
- * certificate that names no user has the write role.
- */
-export type Access = (
-  request: Asking,
-  takesAnyCertificate?: boolean,
-) => Caller | Refusal | Promise<Caller | Refusal>
+/** Resolves with the caller, or with the refusal to answer with. */
+export type Access = (request: Asking) => Caller | Refusal | Promise<Caller | Refusal>
 
 /**
  * The caller, judged by the request alone. `proved` means that it sent a valid token. Otherwise the
@@ -77,19 +72,19 @@ export const TOKEN_EXPIRED =
 export const USER_REVOKED =
   'this user was revoked or removed, or its token, password or role has changed'
 
-export const ACCESS_CLOSED = 'the setting `access` now requires a token or a user of this caller'
+export const NO_SUCH_NAME =
+  'no user has the common name of this client certificate: add one with `raft-p2p user add NAME --write PREFIX`'
+
+export const ACCESS_CLOSED = 'this cluster now needs a token of local programs too'
 
 /** Returns why a caller that was admitted earlier is not valid any more, or null if it is. */
 export function whyExpired(
-  caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser' | 'isNameless'> | null,
+  caller: Pick<Caller, 'role' | 'epoch' | 'user' | 'isSameUser'> | null,
   valid: TokenEpochs,
 ): string | null {
   if (caller === null) return null
   if (isLockedOut(caller)) return USER_REVOKED
-  const { access = 'open' } = valid
-  const isAnyCertificate = caller.isNameless || caller.user?.rank === 'writer'
-  if ((caller.isSameUser && access === 'strict') || (isAnyCertificate && access !== 'open'))
-    return ACCESS_CLOSED
+  if (caller.isSameUser && valid.access !== 'open') return ACCESS_CLOSED
   const { epoch } = caller
   if (epoch === undefined || valid.epoch === undefined) return null
   return epoch === valid.epoch || epoch === valid.earlier?.epoch ? null : TOKEN_EXPIRED
@@ -145,6 +140,7 @@ export function createAccess(options: AccessOptions, isSameUser: IsSameUser): Ac
     return isSameUser(socket).then((isSame) => {
       if (!isSame) return tokenNeeded('the caller is not known to run as the same user as the node')
       ofSameUser.add(socket)
+      options.onTokenless?.(request)
       return caller
     })
   }
@@ -159,27 +155,25 @@ export function createClaims(options: AccessOptions): (request: Asking) => Claim
     const token = tokenOf(request)
     if (token !== null) {
       const found = find(token)
-      if (found === null)
-        return refuse(
-          'unauthorised',
-          'this token is not valid here: it is mistyped, from another cluster, or was rotated',
-        )
-      const { role, epoch } = found
-      return { caller: { role, origin, ...(epoch === undefined ? {} : { epoch }) }, proved: true }
+      if (found === null) return refuse('unauthorised', NO_SUCH_TOKEN)
+      return { caller: callerOf(found, origin), proved: true }
     }
-    const reason =
-      options.requireToken || options.access === 'strict'
-        ? 'this node demands one of every caller'
-        : whyNotLocal(request)
+    const reason = options.requireToken ? 'this node has --require-token' : whyNotLocal(request)
     if (reason !== null) return tokenNeeded(reason)
+    if (options.access !== 'open') return refuse('unauthorised', LOCAL_TOKEN_NEEDED)
     const foreign = whyForeignPage(request)
     if (foreign !== null) return refuse('forbidden-origin', foreign)
     return { caller: { role: 'write', origin }, proved: false }
   }
 }
 
-export function knowsToken(valid: TokenEpochs, token: string): boolean {
-  return createFindToken(valid)(token) !== null
+export function callerByRoleToken(valid: TokenEpochs, token: string): Caller | null {
+  const found = createFindToken(valid)(token)
+  return found && callerOf(found, null)
+}
+
+function callerOf({ role, epoch }: KnownToken, origin: string | null): Caller {
+  return { role, origin, ...(epoch === undefined ? {} : { epoch }) }
 }
 
 function createFindToken(valid: TokenEpochs): (token: string) => KnownToken | null {
@@ -218,9 +212,11 @@ export function withoutAdmin(role: ClientRole): ClientRole {
   return role === 'admin' ? 'write' : role
 }
 
+const SEND_TOKEN = advice`send "Authorization: Bearer <token>"; \`${onMachine('a member', 'token')}\` prints it`
+const LOCAL_TOKEN_NEEDED = advice`a token is needed, also of local programs: ${SEND_TOKEN}. To admit the programs of the node's OS user without one: ${onCluster('config set access=open')}`
+
 export function tokenNeeded(reason: string): Refusal {
-  const remedy = advice`send "Authorization: Bearer <token>"; \`${onMachine('a member', 'token')}\` prints it`
-  return refuse('unauthorised', advice`a token is needed, because ${reason}: ${remedy}`)
+  return refuse('unauthorised', advice`a token is needed, because ${reason}: ${SEND_TOKEN}`)
 }
 
 /**

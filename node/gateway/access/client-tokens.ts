@@ -26,7 +26,7 @@ export interface TokenEpochs {
    * clients must not get it.
    */
   readonly clientKey?: Uint8Array | null
-  /** Who is admitted without one of these tokens. The default is `open`. */
+  /** Only with `open` is a local program admitted without a token. */
   readonly access?: AccessSetting
 }
 

@@ -11,9 +11,10 @@ import { isLoopbackHost } from '../../../base/pure/loopback.ts'
 import type { NetworkUser } from '../../../options/network-users.ts'
 import { APP_TOKEN_PREFIX, appTokenOf, FUNCTION_USER_PREFIX } from '../../../protocol/host-ports.ts'
 import {
+  ALIAS_PREFIX,
+  aliasOf,
   capabilityOfUser,
   NO_SUCH_USER,
-  roamingTokenOf,
 } from '../../../protocol/secure/roaming-token.ts'
 import { BY_NAME, BY_NAME_OR_WRITER, isName, USER_TOKEN_PREFIX } from '../../../protocol/users.ts'
 import type { Account, Service, UserDirectory } from '../../service.ts'
@@ -26,9 +27,10 @@ import {
   type AccessOptions,
   type Asking,
   type Caller,
+  callerByRoleToken,
   hostnameOf,
   isOfProxy,
-  knowsToken,
+  NO_SUCH_NAME,
   tokenNeeded,
   tokenOf,
   USER_REVOKED,
@@ -58,6 +60,11 @@ interface UserAccessParts {
 export class UserAccess {
   readonly #parts: UserAccessParts
   readonly #users = new Map<string, User>()
+  #aliases: {
+    readonly options: AccessOptions
+    readonly serial: number | undefined
+    readonly map: ReadonlyMap<string, string>
+  } | null = null
   /**
    * The latest linearizable read of the users, and the queued one that has not started yet, if any.
    * Unauthenticated callers can trigger these reads, so only one runs at a time, and all callers
@@ -70,7 +77,7 @@ export class UserAccess {
     this.#parts = parts
   }
 
-  readonly access: Access = (request, takesAnyCertificate = false) => {
+  readonly access: Access = (request) => {
     const { roleAccess, networkUsers } = this.#parts
     const token = tokenOf(request)
     if (token?.startsWith(APP_TOKEN_PREFIX)) return this.#byAppToken(token, request)
@@ -82,32 +89,53 @@ export class UserAccess {
     // (protocol/proxy.ts), so they would pass for local programs of the node's OS user.
     if (this.#parts.isProxied(request.socket))
       return tokenNeeded('the caller comes through `raft-p2p proxy`')
-    const { access = 'open' } = this.#parts.options()
-    const judged =
-      this.#byCertificate(request, takesAnyCertificate && access === 'open') ?? roleAccess(request)
-    if (networkUsers.length === 0) return judged
-    const orByNetwork = (one: Judged): Judged | Promise<Judged> =>
-      one instanceof Refusal && one.message !== USER_REVOKED
-        ? (this.#byNetwork(request) ?? one)
+    const name = nameInCertificate(request)
+    // A user that was revoked or removed is refused, however else its caller could get in.
+    if (name !== null && this.#hasExisted(name)) return this.#byName(name, USER_REVOKED)
+    const judged = roleAccess(request)
+    if (networkUsers.length === 0 && name === null) return judged
+    const orElse = (one: Judged): Judged | Promise<Judged> =>
+      one instanceof Refusal
+        ? (this.#byNetwork(request) ?? (name === null ? one : this.#byName(name, NO_SUCH_NAME)))
         : one
-    return judged instanceof Promise ? judged.then(orByNetwork) : orByNetwork(judged)
+    return judged instanceof Promise ? judged.then(orElse) : orElse(judged)
   }
 
   /**
-   * Returns the value that a client with this user's roaming token must prove in place of the topic
-   * (protocol/secure/roaming-token.ts). An unknown user gets a random one, so that a stranger
-   * cannot tell which users exist. Returns null if the user may be unknown only because this node
+   * Returns the value that a client with the token of this user or alias must prove in place of the
+   * topic (protocol/secure/roaming-token.ts). An unknown name gets a random one, so that a stranger
+   * cannot tell which users exist. Returns null if the name may be unknown only because this node
    * has not caught up.
    */
   capabilityOf(name: string): Uint8Array | null {
-    const tokenHash = this.#parts.service.users?.()?.find('user', name)?.tokenHash
+    const tokenHash = name.startsWith(ALIAS_PREFIX)
+      ? this.#hashesByAlias().get(name)
+      : this.#parts.service.users?.()?.find('user', name)?.tokenHash
     if (!tokenHash && !this.#parts.service.readiness().ready) return null
     return capabilityOfUser(tokenHash ?? randomBytes(32).toString('hex'))
   }
 
-  byRoamingToken(token: string): Caller | null {
-    const user = roamingTokenOf(token) && this.#holderOf(token)
+  /** Authenticates the token in a link's hello. It is of a role or of a user. */
+  byLinkToken(token: string): Caller | null {
+    if (!token.startsWith(USER_TOKEN_PREFIX)) return callerByRoleToken(this.#parts.options(), token)
+    const user = this.#holderOf(token)
     return user && this.#callerOf(user.name, user.generation, null)
+  }
+
+  /** A stranger can cause this call, so the map is built only when the tokens have changed. */
+  #hashesByAlias(): ReadonlyMap<string, string> {
+    const options = this.#parts.options()
+    const users = this.#parts.service.users?.()
+    if (this.#aliases?.options !== options || this.#aliases.serial !== users?.serial) {
+      const ofRoles = [options.tokens, options.earlier?.tokens ?? {}].flatMap(Object.values<string>)
+      const hashes = [
+        ...ofRoles.filter(Boolean).map(hashOfToken),
+        ...(users?.list('user') ?? []).flatMap(({ tokenHash }) => tokenHash ?? []),
+      ]
+      const map = new Map(hashes.map((one) => [aliasOf(one), one]))
+      this.#aliases = { options, serial: users?.serial, map }
+    }
+    return this.#aliases.map
   }
 
   /**
@@ -115,7 +143,7 @@ export class UserAccess {
    * as the password is returned as is, for any name.
    */
   async logIn(name: string, password: string): Promise<string | null> {
-    if (knowsToken(this.#parts.options(), password)) return password
+    if (callerByRoleToken(this.#parts.options(), password)) return password
     const users = await this.#readUsers()
     if (users instanceof Refusal && users.body.code === 'unsupported') return null
     if (users instanceof Refusal) throw users
@@ -206,17 +234,13 @@ export class UserAccess {
     return `${LOGIN_PREFIX}${Buffer.from(name).toString('base64url')}.${signature.digest('base64url')}`
   }
 
-  #byCertificate(request: Asking, takesAny: boolean): Judged | Promise<Judged> | null {
-    // A browser sends its client certificate on behalf of any web page, so the certificate of a
-    // browser's request is ignored.
-    const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
-    if (name === null) return null
-    if (!isName(name)) return takesAny ? { role: 'write', origin: null, isNameless: true } : null
-    if (!takesAny && this.userOf(name, BY_NAME_OR_WRITER).rank === 'writer') return null
-    return this.orCaughtUp(
-      () => this.#callerOf(name, takesAny ? BY_NAME_OR_WRITER : BY_NAME, null),
-      USER_REVOKED,
-    )
+  #hasExisted(name: string): boolean {
+    const users = this.#parts.service.users?.()
+    return Boolean(users) && this.userOf(name, BY_NAME_OR_WRITER).rank !== 'writer'
+  }
+
+  #byName(name: string, refusal: string): Judged | Promise<Judged> {
+    return this.orCaughtUp(() => this.#callerOf(name, BY_NAME, null), refusal)
   }
 
   #byNetwork(request: Asking): Judged | Promise<Judged> | null {
@@ -236,8 +260,8 @@ export class UserAccess {
     const isGet =
       (request.method === 'GET' || request.method === 'HEAD') && headers.upgrade === undefined
     if (isGet && !isOwn) return null
-    return this.orCaughtUp(
-      () => this.#callerOf(name, BY_NAME, null),
+    return this.#byName(
+      name,
       'the user that --network-user gives this address does not exist, or is revoked',
     )
   }
@@ -272,6 +296,13 @@ function isInNetwork(remote: string, { network, bits, family }: NetworkUser): bo
 
 function isOfBrowser({ headers }: Asking): boolean {
   return headers.origin !== undefined || headers['sec-fetch-site'] !== undefined
+}
+
+function nameInCertificate(request: Asking): string | null {
+  // A browser sends its client certificate on behalf of any web page, so the certificate of a
+  // browser's request is ignored.
+  const name = isOfBrowser(request) ? null : commonNameOf(request.socket)
+  return isName(name) ? name : null
 }
 
 /**

@@ -1,10 +1,13 @@
-/**
- * Authenticates callers of the etcd API by the rules of every other route (access/access.ts). A
- * client certificate that names no user gives the write role, if the setting `access` is `open`.
- */
-import { type Access, type Asking, type Caller, USER_REVOKED } from '../access/access.ts'
+/** Authenticates callers of the etcd API by the rules of every other route (access/access.ts). */
+import {
+  type Access,
+  type Asking,
+  type Caller,
+  NO_SUCH_NAME,
+  USER_REVOKED,
+} from '../access/access.ts'
 import { Refusal } from '../requests/refusal.ts'
-import { INVALID_TOKEN, NO_CREDENTIALS, PERMISSION_DENIED } from './status.ts'
+import { INVALID_TOKEN, NO_CREDENTIALS, PERMISSION_DENIED, Status } from './status.ts'
 
 /**
  * Rejects with a Status or a Refusal. etcd's clients send their token without "Bearer", in the
@@ -20,9 +23,10 @@ export async function callerOf(access: Access, asking: Asking): Promise<Caller> 
     .replace(/,.*/, '')
     .replace(/^Bearer +/i, '')
   const shown = given ? { ...headers, authorization: `Bearer ${given}` } : headers
-  const caller = await access({ headers: shown, socket, httpVersion }, true)
+  const caller = await access({ headers: shown, socket, httpVersion })
   if (!(caller instanceof Refusal)) return caller
   if (caller.body.code !== 'unauthorised') throw caller
   if (caller.message === USER_REVOKED) throw PERMISSION_DENIED
+  if (caller.message === NO_SUCH_NAME) throw new Status('permissionDenied', NO_SUCH_NAME)
   throw given ? INVALID_TOKEN : NO_CREDENTIALS
 }

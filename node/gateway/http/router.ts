@@ -199,9 +199,7 @@ function dispatch(parts: RouteParts, find: FindRoute, exchange: Exchange): void 
   exchange.operation = route?.operation ?? null
   if (route?.role === null) return route.run(exchange)
   // Authenticate before answering 404, so that a stranger cannot learn which paths exist.
-  const caller =
-    ticketHolderOf(parts, exchange, ticketScopeOf(exchange)) ??
-    parts.access(request, path === METRICS_PATH)
+  const caller = ticketHolderOf(parts, exchange, ticketScopeOf(exchange)) ?? parts.access(request)
   const serve = (known: Caller | Refusal) => serveCaller(parts, find, exchange, route, known)
   return caller instanceof Promise ? caller.then(serve) : serve(caller)
 }

@@ -9,6 +9,7 @@
  */
 
 import { encodeBriefly } from '../../../protocol/bytes.ts'
+import { VOLUME_KEYS } from '../../../protocol/own-keys.ts'
 import type { ErrorBody } from '../../../protocol/protocol.ts'
 import {
   type Consistency,
@@ -49,7 +50,7 @@ import {
 import { DENIED } from '../../../protocol/users.ts'
 import type { Service, ServiceAnswer } from '../../service.ts'
 import type { GatewayLimits } from '../limits.ts'
-import { refusalOfGuardedKeys } from './app-keys.ts'
+import { type OwnKeys, refusalOfGuardedKeys } from './app-keys.ts'
 import { BulkWindow, SMALL_WRITE_BYTES_MAX } from './bulk-window.ts'
 import { Call, type CallOptions } from './call.ts'
 import { EtcdStore } from './etcd/etcd-store.ts'
@@ -59,7 +60,7 @@ import { ReadScheduler } from './read-scheduler.ts'
 import { conditionFailed, errorBody, invalidField, Refusal, refuse } from './refusal.ts'
 import { checkedOperation, requireBound, requireSizes } from './request-checks.ts'
 import { SessionWriter } from './session-writer.ts'
-import { ALL_KEYS, PERMISSION_DENIED } from './users/user-service.ts'
+import { PERMISSION_DENIED } from './users/user-service.ts'
 import { UserStore } from './users/user-store.ts'
 import { beginWatch, type PrintChanges, type Watch, type WatchRequest } from './watch.ts'
 
@@ -104,9 +105,7 @@ export class Store {
   /** The same keys and leases, with etcd's semantics. */
   readonly etcd: EtcdStore
   readonly users: UserStore
-  /** Whether the setting `access` is `strict`. */
-  isStrict = false
-  volumeNames: () => readonly string[] = () => []
+  ownKeys: OwnKeys = { volumes: () => [], skipsOwnKeys: () => true }
   readonly #service: Service
   readonly #writer: SessionWriter
   readonly #bulk = new BulkWindow()
@@ -323,9 +322,12 @@ export class Store {
     { user, isAdmin }: Pick<Call, 'user' | 'isAdmin'>,
     wasAdmin = false,
   ): ErrorBody | null {
-    const guardsApps = this.isStrict && !isAdmin
-    const guardsVolumes = guardsApps && !wasAdmin && user?.mayWriteKeys(ALL_KEYS) !== false
-    return refusalOfGuardedKeys(operation, { guardsApps, guardsVolumes, volumes: this.volumeNames })
+    const isWide = (): boolean => user?.mayWriteKeys(VOLUME_KEYS) !== false
+    return refusalOfGuardedKeys(operation, {
+      ownKeys: this.ownKeys,
+      guardsApps: !isAdmin,
+      guardsVolumes: () => !isAdmin && !wasAdmin && isWide(),
+    })
   }
 
   #serviceOf(call: Call): Service {

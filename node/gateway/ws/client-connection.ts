@@ -195,7 +195,9 @@ export class ClientConnection {
   }
 
   renew({ epoch, earlier, access }: TokenEpochs): void {
-    if (this.#admitted.isSameUser && access === 'strict') return this.#expire(ACCESS_CLOSED)
+    // The client retries its calls on a new connection, for which it looks up its user's token.
+    if (this.#admitted.isSameUser && access !== 'open')
+      return this.leave(CLOSE.goingAway, ACCESS_CLOSED)
     const own = this.#admitted.epoch?.()
     if (own === undefined || epoch === undefined || own === epoch) return
     this.#role = withoutAdmin(this.#role)

@@ -3,6 +3,8 @@
  * state, and how long they take. Transactions are in transactions.ts. Pure.
  */
 import type { Sliced } from '../../../base/pure/slices.ts'
+import { OWN_KEYS_LEVEL } from '../../../protocol/levels.ts'
+import { withoutOwnKeys } from '../../../protocol/own-keys.ts'
 import {
   DELETED_KEYS_MAX,
   encodeClaimResult,
@@ -15,6 +17,8 @@ import {
   type RangeDeleteResult,
   type Transaction,
 } from '../../../protocol/protocol.ts'
+import { VOLUME_BUCKET_PREFIX, volumeKeysOf } from '../../../protocol/volumes.ts'
+import { unpackBytes } from '../sessions/kept-reply.ts'
 import type { Keyspace } from './keyspace.ts'
 import { LEASE_BYTES, toldMs } from './leases.ts'
 import { claim, growthOfClaim } from './queues.ts'
@@ -33,7 +37,9 @@ export function* runMultiKey(
 ): Sliced<Uint8Array> {
   switch (operation.type) {
     case 'deleteRange':
-      return encodeRangeDeleteResult(yield* deleteRange(keyspace, operation, revision))
+      return encodeRangeDeleteResult(
+        yield* deleteRanges(keyspace, deletedRangesOf(keyspace, operation), revision),
+      )
     case 'grantLease':
     case 'keepLease':
     case 'revokeLease':
@@ -93,21 +99,35 @@ function* runLease(keyspace: Keyspace, operation: LeaseOperation): Sliced<Uint8A
   return encodeLeaseResult({ lease, ttlMs: 0 })
 }
 
-export function* deleteRange(
+/** Returns the parts of the range that a delete covers (protocol/own-keys.ts). */
+export function deletedRangesOf(keyspace: Keyspace, range: KeyRange): KeyRange[] {
+  if (keyspace.level < OWN_KEYS_LEVEL) return [range]
+  // The base is not decoded, because versions at one level may differ in what they can decode.
+  return withoutOwnKeys(range, () =>
+    keyspace.objects.catalog
+      .buckets(VOLUME_BUCKET_PREFIX)
+      .map(({ name }) => name.slice(VOLUME_BUCKET_PREFIX.length))
+      .filter((name) => keyspace.items.find(unpackBytes(volumeKeysOf(name).base)).item !== null),
+  )
+}
+
+export function* deleteRanges(
   keyspace: Keyspace,
-  range: KeyRange,
+  ranges: readonly KeyRange[],
   revision: number,
 ): Sliced<RangeDeleteResult> {
   let deleted = 0
-  let run = firstDeletableRun(keyspace, range)
-  while (run !== null && deleted < DELETED_KEYS_MAX) {
-    const end = Math.min(run.end, run.start + DELETED_KEYS_MAX - deleted)
-    const from = run.block.itemAt(end - 1).key.slice()
-    deleted += end - run.start
-    if (keyspace.deleteRun({ ...run, end }, revision)) yield
-    run = firstDeletableRun(keyspace, { from, to: range.to })
+  for (const range of ranges) {
+    for (let run = firstDeletableRun(keyspace, range); run !== null;) {
+      if (deleted === DELETED_KEYS_MAX) return { revision, deleted, more: true }
+      const end = Math.min(run.end, run.start + DELETED_KEYS_MAX - deleted)
+      const from = run.block.itemAt(end - 1).key.slice()
+      deleted += end - run.start
+      if (keyspace.deleteRun({ ...run, end }, revision)) yield
+      run = firstDeletableRun(keyspace, { from, to: range.to })
+    }
   }
-  return { revision: deleted === 0 ? 0 : revision, deleted, more: run !== null }
+  return { revision: deleted === 0 ? 0 : revision, deleted, more: false }
 }
 
 /**
@@ -125,16 +145,19 @@ function firstDeletableRun(keyspace: Keyspace, range: KeyRange): Run | null {
   return null
 }
 
-/**
- * Counts the keys of the range, without protected claims. Counting stops once it has passed
- * `countMax`.
- */
+/** Counts the keys that a delete of the range removes. Counting stops past `countMax`. */
 export function deletableIn(keyspace: Keyspace, range: KeyRange, countMax: number): number {
-  if (keyspace.claims.size === 0) return keyspace.items.count(range, countMax)
   let count = 0
-  for (const item of keyspace.sorted.entries(range)) {
+  for (const part of deletedRangesOf(keyspace, range)) {
     if (count > countMax) break
-    if (!keyspace.isProtected(item)) count++
+    if (keyspace.claims.size === 0) {
+      count += keyspace.items.count(part, countMax)
+      continue
+    }
+    for (const item of keyspace.sorted.entries(part)) {
+      if (count > countMax) break
+      if (!keyspace.isProtected(item)) count++
+    }
   }
   return count
 }

@@ -492,7 +492,7 @@ export class PeerLink implements Link {
       return this.refuse(
         'wrong-topic',
         this.#isUser
-          ? 'the roaming token of the other side belongs to no user'
+          ? 'the token of the other side is not valid here'
           : 'the other side does not know this topic: if it belongs to this cluster, give both the same topic',
       )
     }

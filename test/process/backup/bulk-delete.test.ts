@@ -92,7 +92,7 @@ test('the printed line undoes a delete of files or keys, also that of a narrow u
   assert.equal(await reasons(), before)
 })
 
-test("an app's storage is named, set apart and undone, and strict access guards it", async () => {
+test("an app's storage is named, set apart and undone, and guarded", async () => {
   await n1.raft('deploy', sqlApp('shop'))
   await sql('CREATE TABLE t AS SELECT 7 AS n')
   await said('bucket create fn-docs')
@@ -108,8 +108,7 @@ test("an app's storage is named, set apart and undone, and strict access guards 
   const asset = `site/${'a'.repeat(64)}`
   const writer = await said('token')
   const wide = await said('user add wide --write-bucket fn-docs')
-  await withToken(writer, (db) => db.files.put('fn.assets', asset, 'photo'))
-  await said('config set access=strict')
+  await withToken(await said('token --role admin'), (db) => db.files.put('fn.assets', asset, 'a'))
   await withToken(writer, async (db) => {
     const state: string[] = []
     for await (const { key } of db.files.list('fn-shop')) state.push(key)
@@ -118,8 +117,10 @@ test("an app's storage is named, set apart and undone, and strict access guards 
       () => db.files.put('fn.assets', asset, 'other'),
       () => db.files.delete('fn-shop', `${state[0]}`),
       () => db.files.put('fn-shop', 'v1/do/new', 'x'.repeat(100_000)),
+      () => callAdmin(db, 'buckets.public', { bucket: 'fn.assets', isPublic: true }),
+      () => callAdmin(db, 'buckets.public', { bucket: 'fn-shop', isPublic: true }),
     ])
-      assert.match(await work().then(String, String), 'with strict access')
+      assert.match(await work().then(String, String), 'needs a grant that names this bucket')
     await db.files.put('fn-shop', 'v1/services/r2/photos/a', 'a')
     await db.files.put('fn.assets', 'notes.txt', 'a')
     await db.files.put('fn-docs', 'notes.txt', 'a')
@@ -141,7 +142,6 @@ test("an app's storage is named, set apart and undone, and strict access guards 
   }
   await withToken(wide, (db) => db.files.put('fn-docs', 'more.txt', 'a'))
   await sql('INSERT INTO t VALUES (8)')
-  await said('config set access=open')
 
   assert.match(
     await undone(['files', 'rm', '--recursive', 'fn-shop']),

@@ -65,7 +65,7 @@ rotated(
     const late = await adminAt(node)
     await late.put('a', '1')
     // A change of this setting renews the tokens of all connections.
-    await owner.admin('config.set', { settings: { access: 'certificates' } })
+    await owner.admin('config.set', { settings: { access: 'strict' } })
     assert.is(await outcomeOf(tokenOf(late)), 'unauthorised')
     assert.is(await outcomeOf(late.admin('users.add', { name: 'thief' })), 'unauthorised')
     // The next rotation ends the grace period, and so every link that did not inherit the key.

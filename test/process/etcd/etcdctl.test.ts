@@ -218,7 +218,7 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
       if (isTls) {
         const showing = ({ cert, key }: { cert: string; key: string }) =>
           `--cert=${fileWith(cert)} --key=${fileWith(key)} `
-        assert.is(await succeed(as(showing(LOCAL_CERTIFICATE), 'get native')), 'native\n1\n')
+        assert.match((await run(as(showing(LOCAL_CERTIFICATE), 'get native'))).stderr, 'user add')
         const stranger = showing({ cert: CERTIFICATE, key: CERTIFICATE_KEY })
         assert.match((await run(as(stranger, 'get native'))).stderr, 'user name is empty')
       }

@@ -12,10 +12,17 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
-import { cleanUp, eventually, Running, temporaryDirectory } from '../../support/process/harness.ts'
+import {
+  cleanUp,
+  eventually,
+  type NodeProcess,
+  Running,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
 import { story } from '../../support/story.ts'
 import {
+  addCertificateUser,
   areInstalled,
   fileWith,
   prints,
@@ -70,6 +77,7 @@ judge.after(cleanUp)
 
 step('it starts', async () => {
   cluster = await startEndpoints({ args: ['--require-token', '--election', '3s', ...tlsFlags()] })
+  await addCertificateUser(cluster.nodes[0] as NodeProcess)
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
   const accounts = fileWith(String(privateKey.export({ type: 'pkcs1', format: 'pem' })))
   const [authority, cert, key] = [AUTHORITY, LOCAL_CERTIFICATE.cert, LOCAL_CERTIFICATE.key].map(

@@ -21,7 +21,15 @@ import {
 } from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
 import { story } from '../../support/story.ts'
-import { areInstalled, fileWith, run, startEtcd, succeed, tlsFlags } from './programs.ts'
+import {
+  addCertificateUser,
+  areInstalled,
+  fileWith,
+  run,
+  startEtcd,
+  succeed,
+  tlsFlags,
+} from './programs.ts'
 
 const PODS = 200
 const WAIT_MS = 120_000
@@ -145,6 +153,7 @@ step('after the move the pods are unchanged, and a new Deployment is scheduled',
   await raftP2p(`snapshot restore ${folder}/etcd.raft --data ${folder}/n1`)
   const first = new NodeProcess({ data: `${folder}/n1`, args: tlsFlags() })
   await leading([first])
+  await addCertificateUser(first)
   const topic = (await raftP2p(`invite --data ${folder}/n1`)).trim()
   const others = ['n2', 'n3'].map(
     (name) => new NodeProcess({ topic, data: `${folder}/${name}`, args: tlsFlags() }),

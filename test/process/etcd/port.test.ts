@@ -23,7 +23,8 @@ import {
   type RuntimeName,
   startCluster,
 } from '../../support/process/harness.ts'
-import { tlsFlags } from './programs.ts'
+import { leading } from '../../support/process/leading.ts'
+import { addCertificateUser, tlsFlags } from './programs.ts'
 
 const HEALTH = 'GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n'
 const STRANGER = { cert: CERTIFICATE, key: CERTIFICATE_KEY }
@@ -69,13 +70,14 @@ async function checkCertificates(node: NodeProcess, authorities: string): Promis
   assert.equal(resumed, [0, 3, 3, 3], node.options.runtime)
   writeFileSync(authorities, CERTIFICATE)
   await node.running.waitForEvent('certificate.renewed')
-  assert.equal(await codes(), [3, 3, 3, 0])
+  assert.equal(await codes(), [3, 3, 3, 7])
 }
 
 async function check(runtime: RuntimeName, isTls: boolean): Promise<void> {
   const tls = isTls ? tlsFlags() : []
   const args = ['--expect', '1', '--no-lan', ...(isTls ? ['--require-token', ...tls] : [])]
   const [node] = startCluster(1, { runtime, args }) as [NodeProcess]
+  if (isTls) await addCertificateUser(await leading([node]))
   const address = { host: '127.0.0.1', port: Number(new URL(await node.url()).port) }
   const open = (): Socket => (isTls ? connectTls({ ...address, ca: AUTHORITY }) : connect(address))
   const sent = [['GET /hea'], [HEALTH, HEALTH, 'GET /hea'], ['PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n']]

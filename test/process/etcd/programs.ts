@@ -6,6 +6,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import * as assert from 'uvu/assert'
 import { freePort } from '../../support/free-port.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../support/network/certificate.ts'
 import {
@@ -14,6 +15,7 @@ import {
   type NodeOptions,
   NodeProcess,
   Running,
+  raft,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { leading } from '../../support/process/leading.ts'
@@ -76,6 +78,22 @@ export function fileWith(text: string, name = 'file'): string {
   const path = join(temporaryDirectory(), name)
   writeFileSync(path, text)
   return path
+}
+
+/** Adds the user that LOCAL_CERTIFICATE names, with the grant of docs/guide/etcd.md. */
+export async function addCertificateUser({
+  options: { data, env = {} },
+}: NodeProcess): Promise<void> {
+  const line = [
+    'user',
+    'add',
+    'localhost',
+    '--write-range',
+    '..',
+    ...(data ? ['--data', data] : []),
+  ]
+  const { code, stderr } = await raft(line, { env })
+  assert.is(code, 0, stderr)
 }
 
 /** Of `join`. LOCAL_CERTIFICATE serves as a client's certificate too. */

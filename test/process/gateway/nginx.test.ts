@@ -11,9 +11,9 @@ import { join } from 'node:path'
 import aws4 from 'aws4'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Check } from '../../../cli/cluster/machine-checks.ts'
 import {
   cleanUp,
+  DEFAULT_ACCESS,
   eventually,
   http,
   NodeProcess,
@@ -136,11 +136,6 @@ async function assertKeepsEventSources(socket: string): Promise<void> {
   )
 }
 
-async function proxyCheckOf({ options }: NodeProcess): Promise<Check | undefined> {
-  const { stdout } = await raft(['doctor', '--json', '--data', String(options.data)])
-  return JSON.parse(stdout).checks.find(({ name }: Check) => name === 'proxy')
-}
-
 if (!isInstalled) {
   console.log('SKIP nginx is not installed here')
   proxy.skip('callers without a token')
@@ -151,12 +146,11 @@ if (!isInstalled) {
       for (const server of ['default', 'pool', 'webSocket']) await assertClosed(nginx, server)
       assert.is(await upgradeThrough(nginx.socketOf('webSocket'), null), 401)
       assert.is(await upgradeThrough(nginx.socketOf('webSocket'), token), 101)
-      assert.is((await proxyCheckOf(node))?.result, 'ok')
     })
   }
 
   proxy(
-    "as the node's user it lets callers in once it speaks HTTP/1.1, and doctor warns",
+    "with open access and as the node's user, it lets callers in once it speaks HTTP/1.1",
     async () => {
       const nginx = await start(AS_NODE_USER)
       const isOpenByDefault =
@@ -164,19 +158,21 @@ if (!isInstalled) {
       assert.is(await through(nginx.socketOf('default'), '/v1/status'), isOpenByDefault ? 200 : 401)
       assert.is(await through(nginx.socketOf('pool'), '/v1/status'), 200)
       await assertStreams(nginx.socketOf('default'))
-      const found = await proxyCheckOf(node)
-      assert.match(`${found?.result}: ${found?.detail}`, /^warning: nginx .*nginx 1\.29\.7/)
     },
   )
 
-  proxy('--require-token closes that', async () => {
-    const args = ['--expect', '1', '--require-token']
-    const strict = new NodeProcess({ topic: `${TOPIC}-strict`, data: temporaryDirectory(), args })
+  proxy('by default it does not', async () => {
+    const args = ['--expect', '1']
+    const strict = new NodeProcess({
+      topic: `${TOPIC}-strict`,
+      data: temporaryDirectory(),
+      args,
+      env: DEFAULT_ACCESS,
+    })
     const servers = { strict: `proxy_pass ${await strict.ready()}; proxy_http_version 1.1;` }
     const nginx = await startNginx({ main: AS_NODE_USER, servers })
     proxies.push(nginx)
     assert.is(await through(nginx.socketOf('strict'), '/v1/status'), 401)
-    assert.is((await proxyCheckOf(strict))?.detail, 'every caller needs a token')
   })
 
   proxy(

@@ -195,7 +195,8 @@ mounted("a key that is only named like a volume's log is listed, exported and un
   await refused(first, 'undo volume notes --at 1 --to mine', `but there is ${key}`)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
   assert.not.match(await ok(first, 'export --prefix volumes/notes/log'), 'volumes/notes')
-  await refused(first, 'del --prefix volumes/ --dry-run', 'hold the volume notes')
+  assert.match(await ok(first, 'del --prefix volumes/ --dry-run'), 'This deletes 1 key ')
+  await refused(first, 'del --prefix volumes/notes/ --dry-run', 'hold the volume notes')
   const { stderr } = await at(first, 'del --prefix volumes/mine/')
   await ok(first, /To undo this: .*(undo keys .*)/.exec(stderr)?.[1] ?? stderr)
   assert.is((await ok(first, `get ${key}`)).trim(), 'old')
@@ -300,24 +301,21 @@ mounted('an undo is refused if its point has lost a chunk, and a backup repairs 
   assert.is(await first.sh('md5sum < large'), hash)
 })
 
-mounted('once access is strict, a write token can neither change nor run the volume', async () => {
+mounted('a write token can neither change nor run the volume', async () => {
   const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
   const token = (await ok(first, 'token --role write')).trim()
   const away = ['--connect', (await first.node.url()).replace('http', 'ws'), `--token=${token}`]
   const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
-  first.start(away, ['env', `RAFT_P2P_DATA_ROOT=${env.RAFT_P2P_DATA_ROOT}`])
-  await first.says('is the primary')
   second.start()
-  await second.says('a replica')
-  await first.sh('echo kept > value')
-  await ok(first, 'config set access=strict --yes')
+  await second.says('is the primary')
+  await second.sh('echo kept > value')
   for (const line of ['del volumes/notes/next', 'files rm vol-notes --recursive --without-point'])
     assert.match(
       (await raft([...line.split(' '), ...away], { env })).stderr,
-      /with strict access.* the grants --write volumes\/notes\/ --write-bucket vol-notes/,
+      / the grants --write volumes\/notes\/ --write-bucket vol-notes/,
     )
   assert.is((await raft(['put', 'volumes/other/base', 'mine', ...away], { env })).code, 0)
-  assert.is(await first.sh('touch refused').catch(() => 'no answer'), 'no answer')
+  first.start(away, ['env', `RAFT_P2P_DATA_ROOT=${env.RAFT_P2P_DATA_ROOT}`])
   assert.is((await first.run.ended()).code, 5)
   assert.is(await second.sh('head -c 100000 /dev/urandom > large; cat value'), 'kept\n')
 })

@@ -159,17 +159,16 @@ mounted("the node lets only a volume's primary change its keys", async () => {
     `put ${key} x`,
     'del volumes/notes/base',
     'del volumes/notes/primary',
-    'del --prefix vol --yes',
+    'del --prefix volumes/notes/ --yes',
   ])
     await refused(first, line, /hold the volume notes.*volumes remove notes/s)
-  const failure = await asAdmin(first.node, (admin) =>
-    admin.txn({ do: [['deleteRange', { from: 'a', to: 'z' }]] }).catch(String),
-  )
-  assert.match(`${failure}`, 'hold the volume notes')
+  await asAdmin(first.node, (admin) => admin.txn({ do: [['deleteRange', { from: 'a', to: 'z' }]] }))
+  await ok(first, 'put volcano 1')
+  assert.is(await ok(first, 'del --prefix vol --yes'), 'OK 1\n')
   const url = await first.node.url()
   assert.is(
     (await http(url, `/v1/kv/${encodeURIComponent(`${key}`)}`, { method: 'DELETE' })).status,
-    400,
+    401,
   )
   await ok(first, 'put volumes/other/base mine')
   assert.equal(await logKeysOf(first), [key])

@@ -37,7 +37,7 @@ export async function startEmbedded(library: string): Promise<[Embedded, Embedde
     const data = temporaryDirectory()
     const peers = nodes.map(({ url }) => url.replace('http', 'ws'))
     const alone = { dht: 'off', lan: false, local: false, listen: '127.0.0.1:0' }
-    const options = JSON.stringify({ topic, data, peers, ...alone })
+    const options = JSON.stringify({ topic, data, peers, access: 'open', ...alone })
     const program = ['--input-type=module', '-e', PROGRAM, pathToFileURL(library).href, options]
     const running = new Running({ command: [process.execPath, ...program], stdin: true })
     await eventually(

@@ -47,6 +47,13 @@ const TOPIC_STRETCHED =
   process.env.TEST_TOPIC_STRETCHED ??
   '5886a92449158f2afc6ba41f0d6392b547926cea2be21103e52df985762ac2cd'
 
+/**
+ * Lets a test call its nodes over HTTP without a token. `NodeProcess` uses it unless it is given
+ * DEFAULT_ACCESS.
+ */
+export const OPEN_ACCESS = { RAFT_P2P_ACCESS: 'open' }
+export const DEFAULT_ACCESS = { RAFT_P2P_ACCESS: undefined }
+
 export type RuntimeName = 'node' | 'bun' | 'deno'
 
 export interface LogEvent {
@@ -367,7 +374,7 @@ export class NodeProcess {
     ]
     return new Running({
       command,
-      ...(options.env === undefined ? {} : { env: options.env }),
+      env: { ...OPEN_ACCESS, ...options.env },
       ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
     })
   }

@@ -21,13 +21,7 @@ import {
   rangeOfCursor,
   writeCommand,
 } from '../../../../protocol/protocol.ts'
-import {
-  BY_NAME_OR_WRITER,
-  DENIED,
-  DeniedError,
-  envelopeOf,
-  type Principal,
-} from '../../../../protocol/users.ts'
+import { DENIED, DeniedError, envelopeOf, type Principal } from '../../../../protocol/users.ts'
 import { volumeRangeOf } from '../../../../protocol/volumes.ts'
 import type {
   CommandBatch,
@@ -72,23 +66,13 @@ export class User {
    * removed, revoked, or the credentials replaced.
    */
   get rank(): 'root' | 'writer' | 'user' | null {
-    return this.isUnchecked
-      ? 'writer'
-      : (this.#node.users?.()?.rightsOf(this.#principal)?.rank ?? null)
-  }
-
-  /**
-   * True for a caller with a client certificate if this node has no named users, as with
-   * another state machine. Such a caller has the write role.
-   */
-  get isUnchecked(): boolean {
-    return this.#principal.generation === BY_NAME_OR_WRITER && !this.#node.users?.()
+    return this.#node.users?.()?.rightsOf(this.#principal)?.rank ?? null
   }
 
   /** Whether it may write any key or file. */
   get mayWrite(): boolean {
     const rights = this.#node.users?.()?.rightsOf(this.#principal)
-    return rights ? !rights.write.isEmpty || rights.objects.write.length > 0 : this.isUnchecked
+    return rights ? !rights.write.isEmpty || rights.objects.write.length > 0 : false
   }
 
   /** Null means locked out. */
@@ -97,17 +81,11 @@ export class User {
   }
 
   mayRead(range: KeyRange): boolean {
-    return (
-      this.isUnchecked ||
-      this.#node.users?.()?.rightsOf(this.#principal)?.read.covers(range) === true
-    )
+    return this.#node.users?.()?.rightsOf(this.#principal)?.read.covers(range) === true
   }
 
   mayWriteKeys(range: KeyRange): boolean {
-    return (
-      this.isUnchecked ||
-      this.#node.users?.()?.rightsOf(this.#principal)?.write.covers(range) === true
-    )
+    return this.#node.users?.()?.rightsOf(this.#principal)?.write.covers(range) === true
   }
 
   /** Puts an operation or query into the user's envelope. */

@@ -16,7 +16,7 @@ import { rangeOfSpan } from '../../../../protocol/etcd/requests.ts'
 import { beginEtcdResult, writeHead } from '../../../../protocol/etcd/results.ts'
 import type { KeyRange, KvItem } from '../../../../protocol/protocol.ts'
 import type { Keyspace } from '../keyspace.ts'
-import { deleteRange } from '../multi-key.ts'
+import { deletedRangesOf, deleteRanges } from '../multi-key.ts'
 import { hasLostChanges } from '../reading/lost-changes.ts'
 import { PastView } from '../reading/past-view.ts'
 import type { Source } from '../reading/source.ts'
@@ -196,7 +196,12 @@ class Execution {
     const isKey = request.rangeEnd.length === 0
     const previous = this.#answer.newList()
     let deleted = 0
-    for (const item of itemsIn(this.#view, request)) {
+    const range = rangeOfSpan(request)
+    const parts = isKey ? [range] : deletedRangesOf(this.#keyspace, range)
+    const found = isKey
+      ? itemsIn(this.#view, request)
+      : parts.values().flatMap((part) => this.#view.entries(part))
+    for (const item of found) {
       if (this.#answer.pace.isDue()) yield
       if (item === null) continue
       if (this.#keyspace.isProtected(item)) {
@@ -209,10 +214,9 @@ class Execution {
       this.#answer.expect(previous.length)
     }
     if (deleted > 0) {
-      const range = rangeOfSpan(request)
       if (isKey) this.#view.set(request.key, null)
-      else this.#view.deleteRange(range)
-      this.#changes.push(range)
+      else for (const part of parts) this.#view.deleteRange(part)
+      this.#changes.push(...parts)
     }
     writeHead(this.#answer.writer, 'deleteRange', this.#revision).u64(deleted)
     yield* this.#answer.list(previous)
@@ -227,7 +231,7 @@ class Execution {
         const isDue = keyspace.pace.isDue(location.item?.bytes)
         keyspace.put(location, change)
         if (isDue) yield
-      } else while ((yield* deleteRange(keyspace, change, revision)).more);
+      } else while ((yield* deleteRanges(keyspace, [change], revision)).more);
     }
   }
 }

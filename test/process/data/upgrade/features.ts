@@ -616,12 +616,11 @@ function access(cluster: Installation): Feature[] {
     {
       // The harness asks for the status without a token, so only the probe makes access strict.
       name: 'strict access',
-      setUp: () => cluster.run('config set access=certificates'),
       async probe() {
         const kept = await cluster.run('config get access')
         for (const [setting, status] of [
           ['strict', 401],
-          ['certificates', 200],
+          ['open', 200],
         ] as const) {
           await cluster.run(`config set access=${setting}`)
           for (const at of cluster.apps.keys())

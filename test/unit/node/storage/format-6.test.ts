@@ -153,7 +153,7 @@ test('each note and setting is read with all its fields, also those that the dir
   assert.is(BACKUP_NOTES.verified, 'backup verified')
   assert.is(notes[REVOKED_LINKS_NOTE], revokedLinkOf(expected.ticket))
   assert.is(record?.settings.access, 'strict')
-  for (const setting of ['open', 'certificates', 'strict'] as const)
+  for (const setting of ['open', 'strict'] as const)
     assert.ok(ACCESS_SETTINGS.includes(setting), setting)
   assert.equal(['*', 'job'].map(callerPrefixOf), ['functions/.callers/', 'functions/.callers/job/'])
 })

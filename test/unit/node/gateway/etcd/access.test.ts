@@ -159,10 +159,11 @@ access(
       { cert: CERTIFICATE, key: CERTIFICATE_KEY },
     ]
     const codes = () => Promise.all(shown.map((pair) => codeOf(lab.connect(pair))))
-    assert.equal(await codes(), [0, 3, 3, 3])
+    // A certificate that counts gets code 7, because it names no user.
+    assert.equal(await codes(), [7, 3, 3, 3])
     assert.is(await codeOf(lab.connect(LOCAL_CERTIFICATE), { origin: 'https://other.example' }), 3)
     lab.gateway.renewCertificate({ ...tls, clientCa: CERTIFICATE })
-    assert.equal(await codes(), [3, 3, 3, 0])
+    assert.equal(await codes(), [3, 3, 3, 7])
     const without = await openEtcd(
       { requireToken: true, tls: LOCAL_CERTIFICATE },
       { ca: AUTHORITY },

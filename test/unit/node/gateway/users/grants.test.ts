@@ -221,7 +221,7 @@ test('a certificate has the grants of its common name, and does not regain all k
   const client = lab.connect(LOCAL_CERTIFICATE)
   const codes = () =>
     Promise.all(['a', 'b'].map(async (key) => (await client.call('KV/Put', { key: b(key) })).code))
-  assert.equal(await codes(), [0, 0])
+  assert.equal(await codes(), [7, 7])
   await lab.manage('add', { name: 'localhost', write: ['a'] })
   assert.equal(await codes(), [0, 7])
   for (const [action, expected] of [

@@ -1,7 +1,6 @@
-/** What the setting `access` closes in the gateway, by each API. */
+/** What the gateway refuses to a write token, a wide grant, a certificate and an app. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { AccessSetting } from '../../../../../protocol/access-setting.ts'
 import { appTokenOf } from '../../../../../protocol/host-ports.ts'
 import { TOKENS } from '../../../../support/gateway-lab.ts'
 import { AUTHORITY, LOCAL_CERTIFICATE } from '../../../../support/network/certificate.ts'
@@ -11,7 +10,6 @@ import { closeUsers, openUsers, outcomeOf } from './lab.ts'
 test.after.each(closeUsers)
 
 type Lab = Awaited<ReturnType<typeof openUsers>>
-const set = (lab: Lab, access: AccessSetting) => lab.gateway.renewTokens({ tokens: TOKENS, access })
 const isDone = (call: PromiseLike<unknown>) => outcomeOf(call).then((one) => one === 'done')
 
 test('only an administrator changes the keys of apps, in any way', async () => {
@@ -24,7 +22,6 @@ test('only an administrator changes the keys of apps, in any way', async () => {
       await isDone(db.increment(key)),
       await isDone(db.delete(key)),
       await isDone(db.deleteRange({ prefix: key })),
-      await isDone(db.deleteRange({ from: 'a', to: `${key}0` })),
       await isDone(db.txn({ do: [], else: [['put', key, '1']] })),
       await isOk(`PUT /v1/kv/${key}`, 1),
       await isOk(`PUT /v1/kv/${key}`, 1, { 'idempotency-key': `${Math.random()}` }),
@@ -33,14 +30,12 @@ test('only an administrator changes the keys of apps, in any way', async () => {
       await isDone(
         grpc.ask('KV/Txn', { failure: [{ request_txn: { success: [{ request_put: put }] } }] }),
       ),
-      await isDone(grpc.ask('KV/DeleteRange', { key: b('a'), range_end: b(`${key}0`) })),
+      await isDone(grpc.ask('KV/DeleteRange', { key: b(key), range_end: b(`${key}0`) })),
     ]
   }
-  const all = (value: boolean) => Array(12).fill(value)
+  const all = (value: boolean) => Array(11).fill(value)
   const writer = await lab.callerWith(TOKENS.write)
   const user = await lab.add('wide', { write: [{ from: '', to: null }] })
-  assert.equal(await changesOf(writer, 'functions/shop'), all(true))
-  set(lab, 'strict')
   for (const caller of [writer, user]) {
     assert.equal(await changesOf(caller, 'functions/shop'), all(false))
     assert.equal(await changesOf(caller, 'functions.'), all(true))
@@ -49,20 +44,37 @@ test('only an administrator changes the keys of apps, in any way', async () => {
   assert.equal(await changesOf(lab.admin, 'functions/shop'), all(true))
 })
 
-test('a certificate that names no user is refused, also on its open connection', async () => {
+test('while a member would not skip the keys of apps and volumes, a wide delete is refused', async () => {
+  const lab = await openUsers({ ownKeys: { volumes: () => ['notes'], skipsOwnKeys: () => false } })
+  const deletes = (prefix: string) => outcomeOf(lab.admin.db.deleteRange({ prefix }))
+  assert.equal(await Promise.all(['f', 'volumes/', 'functions/a', 'volumes/other/'].map(deletes)), [
+    'unsupported',
+    'unsupported',
+    'done',
+    'done',
+  ])
+})
+
+test('only a grant that names a volume changes its keys', async () => {
+  const lab = await openUsers({ ownKeys: { volumes: () => ['notes'], skipsOwnKeys: () => true } })
+  const puts = async (prefix: string, at: number) =>
+    isDone((await lab.add(`u${at}`, { write: [prefix] })).db.put('volumes/notes/next', ''))
+  assert.equal(await Promise.all(['v', 'volumes/', 'volumes/notes/'].map(puts)), [
+    false,
+    false,
+    true,
+  ])
+})
+
+test('a certificate that names no user is refused, and is told the step', async () => {
   const lab = await openUsers(
     { tls: { ...LOCAL_CERTIFICATE, clientCa: AUTHORITY } },
     { ca: AUTHORITY },
   )
   const client = lab.connect(LOCAL_CERTIFICATE)
-  const puts = () => isDone(client.ask('KV/Put', { key: b('own/a') }))
-  assert.is(await puts(), true)
-  for (const access of ['certificates', 'strict'] as const) {
-    set(lab, access)
-    assert.is(await puts(), false)
-  }
+  assert.match((await client.call('KV/Put', { key: b('own/a') })).message, 'user add')
   await lab.manage('add', { name: 'localhost', write: ['own/'] })
-  assert.is(await puts(), true)
+  assert.is(await isDone(lab.connect(LOCAL_CERTIFICATE).ask('KV/Put', { key: b('own/a') })), true)
 })
 
 test("an app's token has the grants of that app's user alone", async () => {

@@ -1,0 +1,78 @@
+// timeout: 200 s
+// long
+/**
+ * A cluster of the last release that never chose `access` needs tokens once its level has risen.
+ */
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { freePort } from '../../../support/free-port.ts'
+import {
+  agreed,
+  cleanUp,
+  DEFAULT_ACCESS,
+  eventually,
+  http,
+  type NodeProcess,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
+import { haveRelease, LAST_RELEASE } from '../../../support/release.ts'
+import { clientOf, commandOf, dataOf, nodeOf, outputOf } from '../versions.ts'
+
+const released = haveRelease(LAST_RELEASE) ? test : test.skip
+test.after(cleanUp)
+
+released('doctor names who will be refused, and the library goes on by itself', async () => {
+  const nodes: NodeProcess[] = []
+  while (nodes.length < 2) {
+    const listen = `127.0.0.1:${await freePort()}`
+    const args = ['--no-lan', '--expect', '2']
+    nodes.push(
+      nodeOf(LAST_RELEASE, { data: temporaryDirectory(), listen, args, env: DEFAULT_ACCESS }),
+    )
+  }
+  await agreed(nodes)
+  const first = dataOf(nodes[0] as NodeProcess)
+  await outputOf(LAST_RELEASE, ['user', 'add', 'laptop', '--roaming', '--read', 'a/', ...first])
+  const upgrade = async (at: number) => {
+    const old = nodes[at] as NodeProcess
+    await old.stop()
+    nodes[at] = nodeOf('present', old.options)
+    return (nodes[at] as NodeProcess).ready()
+  }
+  const accessCheck = async () =>
+    JSON.parse((await commandOf('present', ['doctor', '--json', ...first])).stdout).checks.find(
+      ({ name }: { name: string }) => name === 'access',
+    )
+
+  const url = await upgrade(0)
+  const curl = () => http(url, '/v1/status', { headers: { 'user-agent': 'curl/8.14.1' } })
+  assert.is((await curl()).status, 200)
+  const programs = [
+    await clientOf(LAST_RELEASE, nodes.slice(0, 1), { followLeader: false }),
+    await clientOf('present', nodes.slice(0, 1), { followLeader: false }),
+  ]
+  try {
+    const watches = programs.map((db) => db.watch('key')[Symbol.asyncIterator]().next())
+    assert.match((await accessCheck()).detail, /without a token, such as .*curl\/8.*by laptop/)
+    const wide = () => programs[1]?.deleteRange({ prefix: 'f' }) as Promise<unknown>
+    assert.is(await wide().catch(({ code }) => code), 'unsupported')
+
+    await upgrade(1)
+    await eventually('the refusal', async () => (await curl()).status === 401)
+    assert.match((await curl()).text, 'config set access=open')
+    assert.is((await accessCheck()).result, 'ok')
+    for (const db of programs) await db.increment('key')
+    for (const { value } of await Promise.all(watches)) assert.is(Buffer.from(value.key).toString(), 'key')
+    await wide()
+  } finally {
+    for (const db of programs) db.close()
+  }
+
+  await nodes[1]?.stop()
+  await nodes[0]?.stop()
+  nodes[0]?.restart()
+  await nodes[0]?.url()
+  assert.is((await curl()).status, 401, 'also after a restart without a majority')
+})
+
+test.run()

@@ -635,6 +635,8 @@ export interface NodeOptions extends OptionValues {
   readonly explicit: ReadonlySet<string>
   /** @internal Whether `--listen` names a host. Without one the node also takes IPv6. */
   readonly hasListenHost: boolean
+  /** @internal Whether the topic alone admits nothing to a cluster that this node founds. */
+  readonly isInviteOnly?: boolean
 }
 
 export const SPECS: readonly (readonly [keyof Options, FlagSpec & Kind<unknown>])[] =

@@ -135,7 +135,7 @@ export function awaitsAdmission(status: NodeStatus): boolean {
 }
 
 export function needsInvitationText({ name }: NodeStatus): string {
-  return `${name} needs a valid invitation, because the cluster's secret was rotated.`
+  return `${name} needs a valid invitation, because the topic alone admits no node to this cluster.`
 }
 
 function healthOf(status: NodeStatus, findings: readonly Finding[]): Diagnosis['health'] {

@@ -4,7 +4,12 @@
 import { randomBytes } from 'node:crypto'
 import { escapeControls } from '../../base/text/escape.ts'
 import { lastingName } from '../../node/local/node-restored.ts'
-import { changedAccess, firstAccess, revokedAccess } from '../../node/members/member-secret.ts'
+import {
+  changedAccess,
+  firstAccess,
+  revokedAccess,
+  topicAdmits,
+} from '../../node/members/member-secret.ts'
 import type { AccessRecord } from '../../node/raft/types.ts'
 import { INVITATION_MS } from '../../node/runtime/member-admin.ts'
 import { hashOfInvitation } from '../../node/runtime/member-proof.ts'
@@ -27,15 +32,21 @@ export function withNotes(old: OldState, changes: Readonly<Record<string, unknow
 }
 
 /**
- * Adds an invitation and returns its key, if the secret was ever rotated. The topic alone admits no
- * node then.
+ * Cancels the invitations of a restored state. One that has been used up or has expired since would
+ * otherwise be valid again.
  */
+export function withoutInvitations(old: OldState): OldState {
+  const { access } = old.record
+  return access === undefined ? old : withAccess(old, { ...access, invites: [] })
+}
+
+/** Adds an invitation and returns its key, unless the topic alone admits nodes. */
 export function withInvitation(old: OldState): [OldState, key: string | null] {
   const given = old.record.access
   const at = { nowMs: old.applied.logTimeMs }
   // Complete a pending revocation first. If it completed later, it would cancel the invitation.
   const access = given?.revoking ? revokedAccess(given, randomId() + randomId(), at) : given
-  if (access === undefined || access.epoch === 0) return [old, null]
+  if (access === undefined || topicAdmits(access)) return [old, null]
   const key = randomId()
   const change = {
     type: 'invite',
@@ -43,10 +54,7 @@ export function withInvitation(old: OldState): [OldState, key: string | null] {
     validMs: INVITATION_MS,
     once: false,
   } as const
-  return [
-    withAccess(old, changedAccess({ ...access, invites: [] }, change, at) as AccessRecord),
-    key,
-  ]
+  return [withAccess(old, changedAccess(access, change, at) as AccessRecord), key]
 }
 
 /**

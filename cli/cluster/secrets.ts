@@ -58,7 +58,7 @@ export const topic: Run = async (invocation) => {
 
 /**
  * Prints an invitation, which a new machine passes to `start` or `join`: the topic, the cluster id
- * and, if the cluster has rotated its secret, an expiring key. Only a running node issues that key,
+ * and, unless the topic alone admits nodes, an expiring key. Only a running node issues that key,
  * so an invitation made from a stopped node's data has none.
  */
 export const invite: Run = async (invocation) => {
@@ -78,10 +78,13 @@ export const invite: Run = async (invocation) => {
   let flags: readonly string[] | null = null
   const ask = async (client: Client) => {
     if (isForPerson) flags = await sharedFlagsOf(client)
-    return withHint(makeInvitation(client, options), 'members')
+    return makeInvitation(client, options)
   }
+  const isLimited = options.once || options.validMs !== undefined
   const { clusterId, key } =
     (await askLocalNode(invocation, ask)) ??
+    // Only the cluster can enforce a limit, so its refusal or its silence ends the command.
+    (isLimited ? await withClient(invocation, 'admin', ask, OPERATOR) : null) ??
     (namesAddresses(invocation) ? await askRemote(invocation, ask) : null) ??
     (await stoppedClusterId(invocation)) ??
     (await withClient(invocation, 'admin', ask, OPERATOR))
@@ -90,10 +93,6 @@ export const invite: Run = async (invocation) => {
       'not-founded',
       advice`the cluster is not founded yet, so it has no id to put in an invite: start its first nodes with ${locally('join')}, then try again`,
     )
-  }
-  if (key === null && (options.once || options.validMs !== undefined)) {
-    const why = advice`they need a running node, and a secret that \`${onCluster('token rotate')}\` has renewed`
-    warn(invocation.io, advice`--once and --valid have no effect on this invite: ${why}`)
   }
   // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
   // has just shown which reading this cluster uses.
@@ -154,7 +153,7 @@ function askRemote<T>(
 function warnUnconfirmed({ io }: Invocation, what: string): void {
   warn(
     io,
-    `no node with a quorum has confirmed this ${what}. If the cluster's secret was rotated, it may be void: run this beside a running member`,
+    `no node with a quorum has confirmed this ${what}. It is void if \`start\` has created the cluster, or if the secret was rotated: run this beside a running member`,
   )
 }
 

@@ -146,4 +146,4 @@ export async function topicOf(invocation: Invocation): Promise<string> {
 }
 
 /** A sentence that is printed after the advice on how the other machines join. */
-export const AFTER_ROTATION = advice`If the secret was ever rotated, they need what \`${onCluster('invite')}\` prints here once this node runs.`
+export const AFTER_ROTATION = advice`If \`start\` has created the cluster, or its secret was ever rotated, they need what \`${onCluster('invite')}\` prints here once this node runs.`

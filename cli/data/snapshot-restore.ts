@@ -11,6 +11,7 @@ import {
   withFormerLayout,
   withInvitation,
   withNotes,
+  withoutInvitations,
 } from '../../backup/new-cluster/inheritance.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import { withNodeSettings } from '../../client/locate/named-cluster.ts'
@@ -127,7 +128,9 @@ export async function restoreFrom(
     // The old cluster's instances would keep their Durable Objects until their leases expire. None
     // of them runs in this cluster, so the first call may take those objects over.
     old.applied.changes?.endLeasesUnder?.(Buffer.from(INSTANCES_PREFIX))
-    const marked = withNotes(completed?.state ?? old, { [DRILL_NOTE]: isDrill || null })
+    const marked = withNotes(withoutInvitations(completed?.state ?? old), {
+      [DRILL_NOTE]: isDrill || null,
+    })
     const [placed, layout] = isDrill ? [marked, []] : withFormerLayout(marked)
     const [state, key] = destination.invites ? withInvitation(placed) : [placed, null]
     const name = textFlag(invocation, 'name')

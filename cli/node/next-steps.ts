@@ -1,6 +1,6 @@
 /**
- * What `start` prints on stdout when its node is ready. The invitation contains the secret, so it
- * is printed only on a terminal. Other output may end up in a log.
+ * What `start` prints on stdout when its node is ready. The invitation lets a machine become a
+ * member, so it is printed only on a terminal. Other output may end up in a log.
  */
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -15,7 +15,7 @@ import { bareHost, isLoopback } from '../../discovery/addresses.ts'
 import type { GivenOptions, NodeOptions } from '../../options/config.ts'
 import { pastable } from '../../options/data-flag.ts'
 import { sharedFlags } from '../../options/shared-flags.ts'
-import { inviteOf } from '../../options/topic.ts'
+import { inviteOf, parseTopic } from '../../options/topic.ts'
 import { runsInContainer } from '../../protocol/launch.ts'
 import { spelledTopic } from '../../protocol/secure/written-topic.ts'
 import type { LocalNode } from '../../server/local-node.ts'
@@ -84,9 +84,9 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
   add(
     invitation === null
       ? 'Copy that file to the machine, and run there'
-      : `To add a machine, run this ${ADDING_PLACE}. The line contains the secret`,
+      : `To add a machine, run this ${ADDING_PLACE}. The line is secret${parseTopic(invitation).invitation === null ? '' : ', and valid for a day'}`,
     addingCommand(io.env),
-    invitation === null ? '--topic-file invitation.txt' : pastable(invitation),
+    invitation === null ? '--topic-file invitation.txt' : pastable(spelledTopic(invitation)),
     ...sharedFlags(options, node.url).map(pastable),
   )
   const secretFile = `${node.directory}/topic`
@@ -94,7 +94,7 @@ export async function printNextSteps(invocation: Invocation, started: Started): 
   io.stdout.removeAllListeners('error').on('error', () => {})
   report({ io, json }, { secretFile, steps }, [
     '',
-    `The cluster's secret is in ${pastablePath(secretFile, io.env)}. Keep a copy elsewhere.`,
+    `The cluster's topic is in ${pastablePath(secretFile, io.env)}. Keep a copy elsewhere, for a restore.`,
     'Next steps, in another terminal:',
     ...steps.flatMap(({ text, command }) => [`  ${text}:`, `    ${command}`]),
     ...loopbackNote(started),
@@ -128,5 +128,5 @@ function examplePath(): string {
 async function invitationOf({ node, options }: Started): Promise<string | null> {
   const client = await node.client()
   const { clusterId, key } = await makeInvitation(client).finally(() => client.close())
-  return clusterId && spelledTopic(inviteOf(options.topic, clusterId, key))
+  return clusterId && inviteOf(options.topic, clusterId, key)
 }

@@ -176,7 +176,7 @@ function inviteAgain(
     ...(service === null ? byHand : [advice`Start it with: ${service} install ${flag}`]),
     'It enters the same cluster as a new member, or the one that `recover` or a restore with --take-over has made from it.',
     advice`In the same cluster the old member stays, as down, unless it was removed. \`${onMachine('a member', 'status')}\` then gives the commands that pass its vote and zone on.`,
-    advice`For another cluster or topic, or if the secret was rotated, use what \`${onMachine('a member', 'invite')}\` prints on a member.`,
+    advice`If \`start\` has created the cluster or its secret was rotated, the node needs a new invitation, as it does for another cluster: use what \`${onMachine('a member', 'invite')}\` prints on a member.`,
   ]
 }
 

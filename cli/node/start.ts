@@ -1,6 +1,7 @@
 /**
  * `raft-p2p start`: `join` for a cluster that begins with one machine. It makes and keeps the
- * secret, serves files and apps, and prints the next steps.
+ * topic, serves files and apps, and prints the next steps. Only invitations admit nodes to the
+ * cluster that it founds, and only tokens admit clients.
  */
 
 import { advice, joined, locally, plainFields } from '../../base/pure/advice.ts'
@@ -62,7 +63,9 @@ export const start: Run = async (invocation) => {
   // three nodes would warn that the flag differs from its setting.
   const explicit = new Set(given.keys())
   if (isAlone) given.set('expect', { text: '1', origin: '--expect' })
-  const options = { ...optionsOf(invocation, given, topic), data, explicit }
+  // A topic that the user has brought is the secret that other machines and clients already share.
+  const isInviteOnly = kind === 'new'
+  const options = { ...optionsOf(invocation, given, topic), data, explicit, isInviteOnly }
   if (kind === 'new' && (options.expect > 1 || options.founders.length > 0))
     throw new UsageError(
       '--expect above 1 and --founders need a topic that the founders share, but none is given',

@@ -206,9 +206,10 @@ export async function rotateTokens(
 }
 
 /**
- * Creates the invitation key that a new node needs to join a cluster whose secret was rotated.
- * The result's `key` is null while the topic alone is enough. The invitation is valid for
- * `validMs`, one day by default.
+ * Creates the invitation key that a new node needs to join a cluster that `start` has created, or
+ * whose secret was rotated. The invitation is valid for `validMs`, one day by default. While the
+ * topic alone is enough, the result's `key` is null, and `once` and `validMs` fail with
+ * `bad-request`.
  */
 export async function makeInvitation(
   client: AdminClient,

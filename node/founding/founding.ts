@@ -8,6 +8,7 @@
  * cluster. This class must never send a record that is not durable, and never forget its own.
  */
 
+import type { AccessRecord } from '../raft/types.ts'
 import { Hold, type Outlook } from './hold.ts'
 import { Knowledge, type Mode, type ModeOptions, type PeerHello } from './knowledge.ts'
 import {
@@ -69,6 +70,8 @@ export interface FoundingOptions extends ModeOptions {
   /** The record recovered from disk, or blankRecord if there is none. */
   readonly record: FoundingRecord
   readonly settings: Settings
+  /** The access record of the first entry. All peers can read an offer, so it must hold no secret. */
+  readonly access?: AccessRecord | undefined
   /**
    * The highest feature level that this build supports (docs/reference/compatibility.md);
    * default 1.
@@ -390,7 +393,7 @@ export class Founding {
   #view(): View {
     const { self, size, founders, mayFound } = this.#mode
     const { records, peers, claims } = this.#knowledge
-    const { randomId, settings } = this.#options
+    const { randomId, settings, access } = this.#options
     const offered = this.#mayPropose() ? this.#candidates : null
     return {
       self: { nodeKey: self.nodeKey, storageId: self.storageId },
@@ -408,6 +411,7 @@ export class Founding {
               clusterId: randomId(),
               founders: offered,
               settings,
+              access,
               featureLevel: this.#levelOf(offered),
             },
     }

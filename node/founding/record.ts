@@ -26,7 +26,7 @@ import {
   NAME_CHARS_MAX,
   settingsOf,
 } from '../raft/configuration.ts'
-import type { ConfigurationRecord, Member, PeerIdentity } from '../raft/types.ts'
+import type { AccessRecord, ConfigurationRecord, Member, PeerIdentity } from '../raft/types.ts'
 
 export type Settings = ConfigurationRecord['settings']
 export type Founder = Omit<Member, 'memberId'>
@@ -168,8 +168,9 @@ export function makeOffer(proposal: {
   readonly founders: readonly Founder[]
   readonly settings: Settings
   readonly featureLevel?: number
+  readonly access?: AccessRecord | undefined
 }): Offer {
-  const { featureLevel = 1 } = proposal
+  const { featureLevel = 1, access } = proposal
   const entry1 = (founders: readonly Founder[]) => {
     const configuration = foundingConfiguration(founders)
     const foundingSet = configuration.members.map((member) => member.nodeKey)
@@ -181,6 +182,7 @@ export function makeOffer(proposal: {
         settings: proposal.settings,
         configuration,
         ...(featureLevel > 1 ? { featureLevel } : {}),
+        ...(access && { access }),
       }),
     }
   }

@@ -10,7 +10,7 @@
  */
 
 import { mark } from '../../base/pure/marks.ts'
-import type { PeerIdentity } from '../raft/types.ts'
+import type { AccessRecord, PeerIdentity } from '../raft/types.ts'
 import {
   type Bound,
   type Founder,
@@ -38,6 +38,7 @@ export interface Proposal {
   readonly settings: Settings
   /** The feature level that all founders support. Defaults to 1. */
   readonly featureLevel?: number
+  readonly access?: AccessRecord | undefined
 }
 
 export interface View {

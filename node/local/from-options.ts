@@ -12,6 +12,7 @@ import { parseTopic } from '../../options/topic.ts'
 import { whyRealWsIsMissing } from '../../protocol/secure/real-ws.ts'
 import { connectionSlots } from '../gateway/descriptors.ts'
 import { GATEWAY_LIMITS, type GatewayLimits } from '../gateway/limits.ts'
+import { INVITE_ONLY_ACCESS } from '../members/member-secret.ts'
 import type { RuntimeParts } from '../runtime/parts.ts'
 
 export function gatewayLimits(options: NodeOptions, memoryBytes: number): Partial<GatewayLimits> {
@@ -44,6 +45,7 @@ export function foundingOptions(
     mayFound: invited === null,
     inviteClusterId: invited,
     settings: { ...seedSettings(options), ...(machineName && { machine: machineName }) },
+    access: options.isInviteOnly ? INVITE_ONLY_ACCESS : undefined,
     random: (bound) => Math.floor(Math.random() * bound),
     randomId: () => randomBytes(16).toHex(),
   }

@@ -50,6 +50,29 @@ export function firstAccess(randomId: () => string): AccessRecord {
   }
 }
 
+const NO_SECRET = '0'.repeat(64)
+
+/**
+ * The access record in the first entry of a cluster that the topic alone never opens. Everybody
+ * with the topic can read that entry, so it has no secret. It is marked as revoked instead: nothing
+ * is admitted until the first leader has made a secret, whenever a crash comes.
+ */
+export const INVITE_ONLY_ACCESS: AccessRecord = {
+  ...firstAccess(() => ''),
+  secret: NO_SECRET,
+  revoking: { graceMs: 0 },
+}
+
+/** Whether the cluster was founded with INVITE_ONLY_ACCESS, and has no secret yet. */
+export function awaitsFirstSecret(access: AccessRecord | undefined): boolean {
+  return access?.secret === NO_SECRET
+}
+
+/** Whether the topic alone admits nodes and clients, so that no invitation or token is needed. */
+export function topicAdmits(access: AccessRecord | undefined): boolean {
+  return access === undefined || (access.epoch === 0 && access.revoking === undefined)
+}
+
 type Moment = { readonly nowMs: number }
 
 /** Returns the record after a change, or why the change is refused. `nowMs` is log time. */
@@ -116,11 +139,14 @@ function notesAfter(
 }
 
 /**
- * Completes the revocation that a removal began (`access.revoking`): returns the record of the next
- * epoch, with `secret`.
+ * Completes the revocation that a removal or the founding began (`access.revoking`): returns the
+ * record of the next epoch, with `secret`.
  */
 export function revokedAccess(access: AccessRecord, secret: string, at: Moment): AccessRecord {
-  const graceMs = access.revoking?.graceMs ?? 0
+  const { revoking, ...rest } = access
+  // A first secret has no predecessor, whose proofs or signatures would have to stay valid.
+  if (awaitsFirstSecret(access)) return { ...rest, epoch: 1, secret, revoked: true }
+  const graceMs = revoking?.graceMs ?? 0
   return changedAccess(
     access,
     { type: 'rotate', secret, graceMs, revoke: true },

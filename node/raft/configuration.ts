@@ -191,8 +191,8 @@ const isAccess = objectOf({
   revoked: flag,
   invites: listOf(isInvite, INVITES_MAX),
   /**
-   * A member was removed with `--revoke`: the secret admits nothing any more,
-   * and the leader renews it once it sends that member no more entries.
+   * A removal has revoked the secret, or the cluster was founded without one. The secret admits
+   * nothing, and the leader renews it once it sends no more entries to a removed member.
    */
   revoking: optional(objectOf({ graceMs: integer(0) })),
   /**
@@ -231,7 +231,7 @@ const isRecord = objectOf({
    * and never decreases.
    */
   featureLevel: optional(isFeatureLevel),
-  /** Absent until the first leader creates it. Never shown, logged or dumped. */
+  /** Absent until the founding or the first leader creates it. Never shown, logged or dumped. */
   access: optional(isAccess),
 })
 /**

@@ -18,6 +18,7 @@ import {
   makeFirstSecret,
   newSecret,
   revokedAccess,
+  topicAdmits,
 } from '../members/member-secret.ts'
 import { RemovalClaims } from '../members/removal-claims.ts'
 import {
@@ -128,7 +129,7 @@ export class Admission {
     const peer = peerIdOf({ nodeKey, storageId })
     if (configuration.members.some((member) => member.nodeKey === nodeKey)) return { may: true }
     if (access?.revoking !== undefined) return { may: false, why: 'not-invited' }
-    if (access === undefined || access.epoch === 0) return { may: true }
+    if (access === undefined || topicAdmits(access)) return { may: true }
     if (this.#known.proves(peer, access)) return { may: true }
     const shown = this.#invitations.get(peer)
     if (shown === undefined) return { may: false, why: 'not-invited' }
@@ -320,9 +321,9 @@ export class Admission {
 }
 
 /**
- * Returns the epoch as clients see it: a revocation ends an epoch even before the next secret
- * exists.
+ * Returns a number that orders access records. A revocation ends an epoch before the next secret
+ * exists, so it lies between the two.
  */
 function epochOf(access: AccessRecord | undefined): number {
-  return (access?.epoch ?? 0) + (access?.revoking === undefined ? 0 : 1)
+  return (access?.epoch ?? 0) + (access?.revoking === undefined ? 0 : 0.5)
 }

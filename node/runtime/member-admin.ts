@@ -7,6 +7,7 @@
  */
 
 import { decodeJson } from '../../base/json.ts'
+import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { UsageError } from '../../options/config.ts'
 import { readSettings } from '../../options/settings.ts'
 import type { MEMBER_OPERATIONS } from '../../protocol/admin/members.ts'
@@ -19,7 +20,7 @@ import {
   encodeChangeRequest,
   parseChangeRequest,
 } from '../members/change-request.ts'
-import { newSecret } from '../members/member-secret.ts'
+import { newSecret, topicAdmits } from '../members/member-secret.ts'
 import type { Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
 import { hashOfInvitation } from './member-proof.ts'
@@ -60,6 +61,7 @@ const ATTEMPTS_MAX = 30
  */
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
+const UNLIMITED = advice`an invitation to this cluster cannot expire or be used up, because it contains the topic, which alone gives full access. To end that, and with it the present tokens, first run: ${onCluster('token rotate')}`
 
 export interface MemberAdminParts extends OwnRemovalParts {
   readonly request: (request: ServiceRequest, answer: (answer: ServiceAnswer) => void) => void
@@ -206,15 +208,16 @@ export class MemberAdmin {
   }
 
   async #invite(args: unknown): Promise<unknown> {
-    const { once = false, validMs = INVITATION_MS } = (args ?? {}) as Record<string, unknown>
+    const { once = false, validMs } = (args ?? {}) as Record<string, unknown>
     await this.untilRenewed()
     const { clusterId = null, access } = this.#parts.config()?.record ?? {}
-    if (access === undefined || access.epoch === 0) return { clusterId, key: null }
+    if (topicAdmits(access))
+      return once || validMs != null ? rejected(UNLIMITED) : { clusterId, key: null }
     const key = this.#parts.randomId()
     await this.#changeAccess('invite', {
       type: 'invite',
       hash: hashOfInvitation(key),
-      validMs,
+      validMs: validMs ?? INVITATION_MS,
       once,
     })
     return { clusterId, key }
@@ -300,7 +303,7 @@ function invalidArguments(name: string, args: { readonly id?: unknown }): Promis
   return rejected(`invalid arguments for ${name}: ${problem}`)
 }
 
-function rejected(message: string): Promise<never> {
+function rejected(message: Text): Promise<never> {
   return Promise.reject(asError(errorBody('bad-request', message)))
 }
 

@@ -5,6 +5,7 @@ import { lostQuorumText } from '../../diagnosis/lost-disks.ts'
 import { unlinkedText } from '../../diagnosis/reach.ts'
 import type { LostQuorum } from '../../protocol/status.ts'
 import { FEATURE_LEVEL_MIN, featureLevelOf } from '../members/feature-level.ts'
+import { awaitsFirstSecret } from '../members/member-secret.ts'
 import { type Member, peerIdOf } from '../raft/types.ts'
 import type { LeaderView } from '../replica/leader-view.ts'
 import type { Replica } from '../replica/replica.ts'
@@ -131,6 +132,7 @@ export function whyNotReady(replica: Replica | Blank, lost: LostQuorum | null = 
   const { quarantined, alarm } = replica.comparison
   if (quarantined) return alarm ?? 'in quarantine'
   if (!replica.caughtUp) return 'has not caught up yet'
+  if (awaitsFirstSecret(replica.committed.access)) return "waits for the cluster's first secret"
   return replica.awaitsLevel
     ? `waits until the leader raises the feature level to ${FEATURE_LEVEL_MIN}: if that lasts, upgrade the leader`
     : null

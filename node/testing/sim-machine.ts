@@ -8,6 +8,7 @@
 import { plain } from '../../base/pure/advice.ts'
 import { StorageError } from '../../directory/storage-error.ts'
 import { FEATURE_LEVEL } from '../members/feature-level.ts'
+import { INVITE_ONLY_ACCESS } from '../members/member-secret.ts'
 import { type PeerId, peerIdOf } from '../raft/types.ts'
 import { type Clock, startClock, type Timers, wakeIn } from '../runtime/clock.ts'
 import type { RuntimeLimits, RuntimeParts } from '../runtime/parts.ts'
@@ -64,6 +65,8 @@ export interface MachineOptions {
    */
   readonly mayFound: boolean
   readonly inviteClusterId?: string | null
+  /** @internal Whether the topic alone admits nothing to a cluster that this node founds. */
+  readonly isInviteOnly?: boolean
   readonly heartbeatMs: number
   readonly electionMs: number
   /**
@@ -466,6 +469,7 @@ export class SimProcess implements EndpointOwner {
         mayFound: this.machine.mayFound,
         inviteClusterId: options.inviteClusterId ?? null,
         settings: { expect: this.machine.expect, ...options.settings },
+        access: options.isInviteOnly ? INVITE_ONLY_ACCESS : undefined,
         random: (bound) => dice.below(bound),
         randomId: () => dice.hex(32),
       },

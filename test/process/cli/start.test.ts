@@ -131,6 +131,41 @@ test('a terminal gets the one line that adds a machine, also after a rotation', 
   await n2.start(QUICK, 'Waiting for a member of cluster')
 })
 
+test('an invitation admits one node for its time, and gives a client nothing', async () => {
+  const n1 = new User()
+  const n2 = new User()
+  const n3 = new User()
+  const node = await n1.start(QUICK, 'node.listening')
+  // This command connects while the node is still blank, so its token changes under it.
+  await n1.run('raft-p2p put a kept')
+  const { url } = await node.waitForEvent('node.listening')
+  const invite = async (flags: string) => printed(await n1.run(`raft-p2p invite ${flags}`), 'rp1')
+  const once = await invite('--once')
+  const expired = await invite('--valid 1ms')
+  for (const words of ['get a', 'put a lost', 'token rotate --yes']) {
+    const refusal = await n2.run(`raft-p2p ${words} --connect ${url} --topic ${once}`, 5)
+    assert.match(refusal, 'the topic alone is not enough')
+  }
+  await n2.start(`${QUICK} ${once} --peer ${url}`)
+  assert.is(await n2.run('raft-p2p get a'), 'kept')
+  for (const [at, stale] of [once, expired, once.replace(/\.i\w+/, '')].entries())
+    await (await n3.start(`${QUICK} ${stale} --peer ${url} --data d${at}`, 'not-invited')).stop()
+  assert.is(JSON.parse(await n1.run('raft-p2p status --json')).members.length, 2)
+
+  await node.stop()
+  assert.not.match(await n1.run('raft-p2p invite --once', 4), 'rp1')
+})
+
+test('where the topic alone admits, --once and --valid are refused until the named step', async () => {
+  const user = new User()
+  await user.start(`raft-p2p join ${randomTopic()} --expect 1 --no-lan`, 'cluster.founded')
+  assert.not.match(await user.run('raft-p2p invite'), /\.i\w{32}/)
+  assert.not.match(await user.run('raft-p2p invite --valid 1h', 1), 'rp1')
+  const refusal = await user.run('raft-p2p invite --once', 1)
+  await user.run(`${printed(refusal, 'raft-p2p token rotate')} --yes`)
+  assert.match(await user.run('raft-p2p invite --once'), /\.i\w{32}/)
+})
+
 test('without its data it waits for its cluster, and --new makes another secret', async () => {
   const user = new User()
   const node = await user.start(QUICK)
@@ -175,7 +210,7 @@ test('the line that rejoin prints starts the node with its earlier flags', async
   }
   await two.start(`${QUICK} ${invitation} --peer ${url}`)
   await again(two)
-  assert.is(readFileSync(two.kept, 'utf8'), readFileSync(one.kept, 'utf8'))
+  assert.is(readFileSync(two.kept, 'utf8').trim(), invitation)
   // The only member of a cluster has none to return to.
   const alone = new User()
   await alone.start(QUICK)

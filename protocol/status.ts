@@ -731,6 +731,11 @@ export interface ChangeResult {
   readonly voters: readonly number[]
   /** The memberIds of the learners after the change. */
   readonly learners: readonly number[]
+  /**
+   * For the removal of a member: whether it revokes the cluster's secret. If not, the topic on that
+   * machine still gives full access.
+   */
+  readonly revoked?: boolean
   /** What a change of members or settings destroys or puts at risk. */
   readonly losses?: readonly Loss[]
 }

@@ -36,8 +36,10 @@ export interface MemberChange {
   readonly id: string
   /** For `replace`: the stand-by that becomes a voter. Null lets the leader choose one. */
   readonly standBy: string | null
-  /** For `remove`: whether to rotate the cluster secret too. */
+  /** For `remove` and `replace`: whether to revoke the secret even if the topic alone admits. */
   readonly revoke?: boolean
+  /** How long revoked tokens may still read and write. */
+  readonly graceMs?: number | undefined
   /** For `away`: whether to remove the mark that the member is often away. */
   readonly off?: boolean
   /** For `remove` and `replace`: whether to go on if the member has the last copy of an object. */
@@ -46,8 +48,14 @@ export interface MemberChange {
 
 type MembersArguments = { readonly change: MemberChange; readonly options: ChangeOptions }
 
-export const changeMembers: Action<MembersArguments> = async (client, given, view) => {
-  const { change, options } = given
+export const changeMembers: Action<MembersArguments> = async (client, given, view) =>
+  (await makeMemberChange(client, given, view)).code
+
+export async function makeMemberChange(
+  client: ShellClient,
+  { change, options }: MembersArguments,
+  view: View,
+): Promise<{ readonly code: number; readonly result: ChangeResult }> {
   const { operation } = change
   const name = `members.${operation}` as const
   const call = { signal: view.signal }
@@ -55,6 +63,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
     id: change.id,
     with: change.standBy ?? undefined,
     revoke: change.revoke || undefined,
+    graceMs: change.graceMs,
     off: change.off || undefined,
     ifConfig: options.ifConfig,
     loseData: change.loseData || undefined,
@@ -70,7 +79,7 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
         ({ kind }) => kind === 'copies' || (options.dryRun && !view.json),
       )
       for (const line of told.map(withAdvice)) view.remark(line)
-      if (options.dryRun) return printChange(plan, view)
+      if (options.dryRun) return { code: await printChange(plan, view), result: plan }
     } else if (plan.losses.length > 0) {
       await requireConsent(view, isForGood ? 'removal' : 'mark', [
         ...plan.changes,
@@ -81,12 +90,12 @@ export const changeMembers: Action<MembersArguments> = async (client, given, vie
     }
   }
   const result = await withHint(callAdmin(client, name, args, call), 'members')
-  const code = await printMemberChange(result, change, view)
+  const code = await printMemberChange(result, view)
   if (isMarking && !view.json)
     view.remark(
       advice`If it holds files, leave it on until \`${onCluster('status')}\` shows no missing copies.`,
     )
-  return code
+  return { code, result }
 }
 
 function withAdvice({ kind, text }: Loss): Text {
@@ -105,16 +114,14 @@ async function requireConsent(view: View, subject: string, lines: readonly Text[
   )
 }
 
-async function printMemberChange(
-  result: ChangeResult,
-  { revoke }: MemberChange,
-  view: View,
-): Promise<number> {
+async function printMemberChange(result: ChangeResult, view: View): Promise<number> {
   const code = await printChange(result, view)
-  if (revoke && !result.dryRun && !view.json)
-    view.remark(
-      advice`The secret is revoked. \`${onCluster('token')}\` prints the new tokens, and new machines need an invitation from a member: ${onMember('invite')}`,
-    )
+  if (result.revoked === undefined || view.json) return code
+  view.remark(
+    result.revoked
+      ? advice`The secret is revoked, and with it the role tokens and open invitations. \`${onCluster('token')}\` prints the new tokens, and new machines need an invitation from a member: ${onMember('invite')}`
+      : advice`The topic on that machine still gives full access. To end that, and with it all role tokens: ${onCluster('token rotate --revoke')}`,
+  )
   return code
 }
 

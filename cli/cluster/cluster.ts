@@ -15,7 +15,7 @@ import {
   textFlag,
   UsageError,
 } from '../command.ts'
-import { OPERATOR, openClient, timeoutOf, withClient } from '../connect/with-client.ts'
+import { durationOf, OPERATOR, openClient, timeoutOf, withClient } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
 import * as changes from './changes.ts'
 import { withRevocation } from './revocation.ts'
@@ -75,13 +75,16 @@ export function changeMember(operation: changes.MemberOperationName): Run {
       id,
       standBy: named ?? standBy,
       revoke: switchFlag(invocation, 'revoke'),
+      graceMs: durationOf(invocation, 'grace'),
       off: switchFlag(invocation, 'off'),
       loseData: switchFlag(invocation, 'lose-data'),
     }
     const options = changeOptionsOf(invocation)
-    return withRevocation(invocation, (client, view) =>
-      changes.changeMembers(client, { change, options }, view),
-    )
+    const mayRevoke = operation === 'remove' || operation === 'replace'
+    return withRevocation(invocation, mayRevoke, async (client, view) => {
+      const { code, result } = await changes.makeMemberChange(client, { change, options }, view)
+      return { code, revoked: result.revoked === true }
+    })
   }
 }
 

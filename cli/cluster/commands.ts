@@ -12,6 +12,15 @@ const REPLACE_KEYS: Flags = {
   'replace-keys': 'with --revoke: give each named user a new token and new S3 keys too',
 }
 const LOSE_DATA: Flags = { 'lose-data': 'go on even if the member has the last copy of an object' }
+const REMOVAL: Flags = {
+  revoke: "revoke the cluster's secret even if the topic alone admits nodes",
+  'grace D': 'revoked tokens may still read and write for this time (default: 0)',
+  ...REPLACE_KEYS,
+  ...LOSE_DATA,
+}
+const REMOVAL_NOTES = [
+  'If `start` has created the cluster, or its secret was ever rotated, this revokes the secret: all role tokens and invitations end.',
+]
 const REPEATING: Flags = {
   'interval D': 'time between two screens (default: 1s)',
   'limit N': 'print N screens one below the other, and end (default: no end)',
@@ -91,24 +100,24 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
         help: 'remove a voter for good; the stand-by that you name, or that the leader picks, votes instead',
         flags: {
           'with ID': 'the stand-by that votes instead',
-          ...LOSE_DATA,
+          ...REMOVAL,
           ...CHANGE,
           ...YES,
           ...CLIENT,
         },
+        notes: REMOVAL_NOTES,
         ...memberChange('replace', 'MEMBERS REPLACE id [stand-by] [--lose-data] [--dry-run]'),
       },
       {
         usage: 'members remove <id>',
         help: 'remove a member for good; its node stops',
         flags: {
-          revoke: 'renew the secret of the cluster too, so that the removed machine cannot use it',
-          ...REPLACE_KEYS,
-          ...LOSE_DATA,
+          ...REMOVAL,
           ...CHANGE,
           ...YES,
           ...CLIENT,
         },
+        notes: REMOVAL_NOTES,
         ...memberChange('remove', 'MEMBERS REMOVE id [--lose-data] [--dry-run]'),
       },
     ],
@@ -175,6 +184,9 @@ export const CLUSTER_COMMANDS: readonly Entry[] = [
       'valid D': 'the invitation expires after this time (default: 24h)',
       ...CLIENT,
     },
+    notes: [
+      'In a cluster that `join` has formed, invitations can expire only after a `token rotate`. Until then --once and --valid are refused.',
+    ],
     load: async () => (await import('./secrets.ts')).invite,
   },
   {

@@ -1,5 +1,5 @@
 /**
- * The steps after `--revoke`. A member's disk reveals the S3 keys of all named users, and those
+ * The steps after a revocation. A member's disk reveals the S3 keys of all named users, and those
  * keys stay valid when the cluster secret is rotated. The nodes replace the keys of apps by
  * themselves. The operator decides whether to replace those of other users.
  */
@@ -30,22 +30,23 @@ const STAYING = { ...OPERATOR, followLeader: false }
 const REMEDY = advice`Give each a new token, and with it new S3 keys: ${onCluster('user token NAME')}`
 
 /**
- * Runs `change`. With `--revoke`, it then names the users whose keys are exposed. With
- * `--replace-keys` too, it gives each of them a new token.
+ * Runs `change`. If that has revoked the secret, it then names the users whose keys are exposed.
+ * With `--replace-keys`, it gives each of them a new token.
  */
 export async function withRevocation(
   invocation: Invocation,
-  change: (client: Client, view: View) => Promise<number>,
+  mayRevoke: boolean,
+  change: (client: Client, view: View) => Promise<{ code: number; revoked: boolean }>,
 ): Promise<number> {
   const [revokes, replaces] = ['revoke', 'replace-keys'].map((flag) => switchFlag(invocation, flag))
   if (replaces && !revokes) throw new UsageError('--replace-keys needs --revoke')
   // The users are listed first, because the revocation ends this connection.
   const both = async (client: Client, view: View) => ({
-    names: revokes ? await exposedUsers(client) : [],
-    code: await change(client, view),
+    names: mayRevoke ? await exposedUsers(client) : [],
+    ...(await change(client, view)),
   })
-  const { names, code } = await withClient(invocation, 'admin', both, STAYING)
-  if (names.length === 0) return code
+  const { names, code, revoked } = await withClient(invocation, 'admin', both, STAYING)
+  if (!revoked || names.length === 0) return code
   if (!replaces) warn(invocation.io, advice`${exposedText(names)}. ${REMEDY}`)
   else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)
   return code

@@ -192,7 +192,7 @@ export function roleOf(invocation: Invocation): ClientRole {
 export const rotate: Run = async (invocation) => {
   const revoke = switchFlag(invocation, 'revoke')
   const graceMs = durationOf(invocation, 'grace')
-  return withRevocation(invocation, async (client) => {
+  return withRevocation(invocation, revoke, async (client) => {
     const what = switchFlag(invocation, 'replace-keys')
       ? ['The tokens and S3 keys of all named users end.']
       : []
@@ -202,12 +202,13 @@ export const rotate: Run = async (invocation) => {
         wasUnasked: true,
       }))
     )
-      return EXIT.ok
+      return { code: EXIT.ok, revoked: revoke }
     await withHint(rotateTokens(client, { revoke, graceMs }), 'members')
-    return report(invocation, { rotated: true, revoke }, [
+    const code = report(invocation, { rotated: true, revoke }, [
       advice`The secret of the cluster is renewed. \`${onCluster('token')}\` prints the new tokens,`,
       advice`and new machines need an invitation from a member: ${onMember('invite')}`,
     ])
+    return { code, revoked: revoke }
   })
 }
 

@@ -30,6 +30,13 @@ export interface RemovalOptions extends ChangeOptions {
    * removal fails with `unsafe`.
    */
   readonly loseData?: boolean | undefined
+  /**
+   * Revokes the cluster's secret even if the topic alone admits nodes. In any other cluster, a
+   * removal always revokes it.
+   */
+  readonly revoke?: boolean | undefined
+  /** How long the revoked tokens may still read and write. The default is 0. */
+  readonly graceMs?: number | undefined
 }
 
 export type SettingValue = number | string | boolean
@@ -51,8 +58,12 @@ interface AdminClient {
 }
 
 const CHANGE: Rules<ChangeOptions> = { dryRun: FLAG, ifConfig: lenient(NUMBER), ...CALL }
-const REMOVAL: Rules<RemovalOptions> = { loseData: FLAG, ...CHANGE }
-const REMOVE: Rules<Parameters<typeof removeMember>[2] & object> = { revoke: FLAG, ...REMOVAL }
+const REMOVAL: Rules<RemovalOptions> = {
+  loseData: FLAG,
+  revoke: FLAG,
+  graceMs: lenient(MS),
+  ...CHANGE,
+}
 const AWAY: Rules<Parameters<typeof markMemberAway>[2] & object> = { off: FLAG, ...CHANGE }
 const ROTATE: Rules<Parameters<typeof rotateTokens>[1] & object> = {
   revoke: FLAG,
@@ -79,17 +90,17 @@ export async function addMember(
 }
 
 /**
- * Removes a member permanently, and its node stops. With `revoke` the cluster's secret is rotated
- * too, so that no credential on that machine is valid any more. Needs the admin role.
+ * Removes a member permanently, and its node stops. Unless the topic alone admits nodes, this also
+ * revokes the cluster's secret, and with it the read, write and admin tokens, including that of
+ * `client`. The result's `revoked` says whether it did. Needs the admin role.
  */
 export async function removeMember(
   client: AdminClient,
   id: MemberReference,
-  options: RemovalOptions & { readonly revoke?: boolean | undefined } = {},
+  options: RemovalOptions = {},
 ): Promise<ChangeResult> {
-  checkFields('removeMember', options, REMOVE)
-  const wanted = { id: String(id), revoke: options.revoke || undefined }
-  return change(client, 'members.remove', wanted, options)
+  checkFields('removeMember', options, REMOVAL)
+  return change(client, 'members.remove', { id: String(id) }, options)
 }
 
 /** Promotes a learner to voter. The learner must have caught up with the log. */
@@ -117,7 +128,7 @@ export async function markMemberAway(
 
 /**
  * Removes the voter `id` permanently and promotes the learner `standBy`, in one change. With null
- * the leader chooses the learner.
+ * the leader chooses the learner. It revokes the cluster's secret as `removeMember` does.
  */
 export async function replaceMember(
   client: AdminClient,
@@ -144,8 +155,9 @@ export async function transferLeadership(
 }
 
 /**
- * Makes the connected node leave the cluster and then stop. By default a client moves to the
- * leader, so the leader would leave. To choose another node, connect to it with
+ * Makes the connected node leave the cluster, stop, and erase the cluster's secret with its log and
+ * snapshots. By default a client moves to the leader,
+ * so the leader would leave. To choose another node, connect to it with
  * `followLeader: false`.
  */
 export async function leaveCluster(
@@ -182,9 +194,16 @@ function change<Name extends OperationName>(
   client: AdminClient,
   operation: Name,
   wanted: ArgumentsOf<Name>,
-  { dryRun, ifConfig, loseData, ...options }: RemovalOptions,
+  { dryRun, ifConfig, loseData, revoke, graceMs, ...options }: RemovalOptions,
 ): Promise<ChangeResult> {
-  const args = { ...wanted, dryRun: dryRun || undefined, ifConfig, loseData: loseData || undefined }
+  const args = {
+    ...wanted,
+    dryRun: dryRun || undefined,
+    ifConfig,
+    loseData: loseData || undefined,
+    revoke: revoke || undefined,
+    graceMs,
+  }
   return callAdmin(client, operation, args, options) as Promise<ChangeResult>
 }
 

@@ -105,7 +105,7 @@ const isRequest = objectOf({
       isRotation(value) || isInvitation(value) || isRekeyed(value) || isNote(value),
   ),
   /**
-   * For `remove`: the entry that removes the member also revokes the cluster's secret.
+   * For `remove` and `replace`: the entry that removes the member also revokes the cluster's secret.
    */
   revoke: optional(objectOf({ graceMs: period })),
   /**
@@ -142,7 +142,8 @@ export function parseChangeRequest(value: unknown): ChangeRequest | null {
   if (verb !== 'transfer' && (id === undefined) !== hasNoId) return null
   if ((access !== undefined) !== (verb === 'access')) return null
   if ((settings !== undefined) !== (verb === 'settings')) return null
-  if ((request.revoke ?? request.oneVoter) !== undefined && verb !== 'remove') return null
+  if (request.oneVoter !== undefined && verb !== 'remove') return null
+  if (request.revoke !== undefined && verb !== 'remove' && verb !== 'replace') return null
   return isRequest.pick(request)
 }
 
@@ -151,7 +152,7 @@ function idOf(value: unknown): unknown {
 }
 
 const isIds = listOf(integer(0), Number.POSITIVE_INFINITY)
-const isReport = objectOf<Omit<ChangeResult, 'losses'>>({
+const isReport = objectOf<Omit<ChangeResult, 'losses' | 'revoked'>>({
   configIndex: integer(0),
   changes: listOf(text(BYTES_MAX), Number.POSITIVE_INFINITY),
   dryRun: flag,

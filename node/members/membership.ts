@@ -182,7 +182,7 @@ export class MemberChanges<Requester> {
   }
 
   /**
-   * After a removal with `--revoke`, the leader renews the secret once it stops replicating to that
+   * After a removal that revokes, the leader renews the secret once it stops replicating to that
    * member. Call it periodically on every node.
    */
   completeRevocation(randomId: () => string): void {

@@ -20,6 +20,7 @@ import {
   encodeChangeRequest,
   parseChangeRequest,
 } from '../members/change-request.ts'
+import { featureLevelOf } from '../members/feature-level.ts'
 import { newSecret, topicAdmits } from '../members/member-secret.ts'
 import type { Index } from '../raft/types.ts'
 import type { ServiceAnswer, ServiceRequest } from '../service.ts'
@@ -38,7 +39,7 @@ const COMMON = '"dryRun" must be a boolean, "ifConfig" an integer and "reason" a
  */
 const REQUIREMENTS: Readonly<Record<string, string>> = {
   'members.remove': `"id" must be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
-  'members.replace': `"id" and the optional "with" must each be ${MEMBER}; if given, ${COMMON}`,
+  'members.replace': `"id" and the optional "with" must each be ${MEMBER}; if given, "graceMs" must be ${PERIOD}, ${COMMON}`,
   'members.away': `"id" must be ${MEMBER}; if given, "off" must be a boolean, ${COMMON}`,
   'leader.transfer': `if given, "to" must be ${MEMBER}, ${COMMON}`,
   'config.set': `"settings" must be an object of names and short values; if given, ${COMMON}`,
@@ -61,6 +62,9 @@ const ATTEMPTS_MAX = 30
  */
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
+/** Below this feature level, the leader may take a `replace` that revokes for a malformed request. */
+const REVOKING_REPLACE_LEVEL = 8
+const NO_REVOKING_REPLACE = advice`a replacement can revoke the secret only once all members are upgraded. Until then remove the member, and a stand-by gets its vote: ${onCluster('members remove ID')}`
 const UNLIMITED = advice`an invitation to this cluster cannot expire or be used up, because it contains the topic, which alone gives full access. To end that, and with it the present tokens, first run: ${onCluster('token rotate')}`
 
 export interface MemberAdminParts extends OwnRemovalParts {
@@ -100,9 +104,8 @@ export class MemberAdmin {
   > = {
     'members.add': (args) => this.#changeMember('add', args),
     'members.promote': (args) => this.#changeMember('promote', args),
-    'members.replace': (args) => this.#changeMember('replace', args),
-    'members.remove': (args) =>
-      args.revoke === true ? this.#removeAndRevoke(args) : this.#changeMember('remove', args),
+    'members.replace': (args) => this.#remove('replace', args),
+    'members.remove': (args) => this.#remove('remove', args),
     'members.away': (args) => this.#changeMember('away', args),
     'leader.transfer': ({ to, ...more }) =>
       this.#change('leader.transfer', {
@@ -135,17 +138,23 @@ export class MemberAdmin {
   }
 
   /**
-   * One entry removes the member and revokes the secret, and the leader
-   * renews it. So this node may remove itself.
+   * Removes a member at an operator's request. Its disk yields the tokens, so the same entry revokes
+   * the secret, and the leader renews it. So this node may remove itself. While the topic alone
+   * admits, that is done only on request, because it would lock out all who rely on the topic.
    */
-  async #removeAndRevoke(args: Readonly<Record<string, unknown>>): Promise<unknown> {
-    const { revoke: _revoke, graceMs, ...removal } = args
-    const revoke = { graceMs: graceMs ?? 0 }
-    const request = parseChangeRequest({ ...removal, verb: 'remove', revoke })
-    if (request === null) return invalidArguments('members.remove', args)
-    const report = (await this.#change('members.remove', request)) as ChangeResult
-    const stays = [...report.voters, ...report.learners].includes(this.#parts.memberId() ?? 0)
-    return stays && !report.dryRun ? this.#afterRekeying(report) : report
+  async #remove(
+    verb: 'remove' | 'replace',
+    { revoke, graceMs, ...removal }: Readonly<Record<string, unknown>>,
+  ): Promise<unknown> {
+    const record = this.#parts.config()?.record ?? null
+    const revoked = revoke === true || !topicAdmits(record?.access)
+    if (revoked && verb === 'replace' && featureLevelOf(record) < REVOKING_REPLACE_LEVEL)
+      return rejected(NO_REVOKING_REPLACE)
+    const request = { ...removal, verb, ...(revoked && { revoke: { graceMs: graceMs ?? 0 } }) }
+    const report = (await this.#change(`members.${verb}`, request)) as ChangeResult
+    const members = revoked && !report.dryRun ? [...report.voters, ...report.learners] : []
+    if (members.includes(this.#parts.memberId() ?? 0)) await this.#afterRekeying(report)
+    return { ...report, revoked }
   }
 
   /**
@@ -268,7 +277,7 @@ export class MemberAdmin {
 
   /**
    * Asks to be removed. The process ends when that is committed, after the answer is sent
-   * (own-removal.ts).
+   * (own-removal.ts). This does not revoke the secret, because the node erases its copy.
    */
   #leave(args: unknown): Promise<unknown> {
     const { oneVoter } = (args ?? {}) as { readonly oneVoter?: boolean }

@@ -45,6 +45,14 @@ const ROTATION = {
   revoke: optional(FLAG, "renew the cluster's secret, and tell no client the new one"),
   graceMs: optional(PERIOD, 'how long the old tokens stay valid'),
 }
+const REMOVAL = {
+  ...ROTATION,
+  revoke: optional(
+    FLAG,
+    "revoke the cluster's secret even if the topic alone admits nodes. Any other cluster always does",
+  ),
+  loseData: LOSE_DATA,
+}
 
 export const CHANGE = object<ChangeResult>({
   configIndex: WHOLE,
@@ -52,6 +60,7 @@ export const CHANGE = object<ChangeResult>({
   dryRun: FLAG,
   voters: list(WHOLE),
   learners: list(WHOLE),
+  revoked: optional(FLAG, "whether the removal of a member revokes the cluster's secret"),
   losses: optional(LOSSES),
 })
 const CHANGING = { ...ADMIN_WRITE, result: CHANGE }
@@ -68,7 +77,7 @@ export const MEMBER_OPERATIONS = {
     ...CHANGING,
     summary: 'a member leaves for good',
     command: 'members remove',
-    args: { ...OF_MEMBER, ...ROTATION, loseData: LOSE_DATA },
+    args: { ...OF_MEMBER, ...REMOVAL },
   },
   'members.promote': {
     ...CHANGING,
@@ -83,7 +92,7 @@ export const MEMBER_OPERATIONS = {
     args: {
       ...OF_MEMBER,
       with: optional(MEMBER, 'the stand-by that votes instead'),
-      loseData: LOSE_DATA,
+      ...REMOVAL,
     },
   },
   'members.away': {
@@ -100,7 +109,7 @@ export const MEMBER_OPERATIONS = {
   },
   leave: {
     ...CHANGING,
-    summary: 'this node leaves the cluster and stops',
+    summary: "this node leaves the cluster, stops, and erases the cluster's secret",
     command: 'leave',
     hasPlan: true,
     args: { oneVoter: optional(FLAG, 'if two voters would be left, make one of them a stand-by') },

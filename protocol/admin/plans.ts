@@ -41,11 +41,17 @@ type Planner<Name extends OperationName> = (
  */
 const AFTER_ALL_CHUNKS = '~'
 
+export const LEAVING_LOSSES: readonly Loss[] = lost(
+  'secret',
+  "The node erases the cluster's secret from its machine: the topic, the tokens, and its log and snapshots, also the archived ones. The tokens of other machines and programs stay valid.",
+)
+
 const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
   async leave(node, { oneVoter }) {
     const id = (await node.status()).memberId ?? 0
     const args = { id, dryRun: true, ...(oneVoter && { oneVoter }) }
-    return (await changeMembers(node, 'members.remove', args)).losses ?? []
+    const { losses = [] } = await changeMembers(node, 'members.remove', args)
+    return [...losses.filter(({ kind }) => kind !== 'credentials'), ...LEAVING_LOSSES]
   },
   async 'token.rotate'(_, { revoke, graceMs }) {
     const grace = typeof graceMs === 'number' ? durationText(graceMs) : 'the grace period'
@@ -160,8 +166,7 @@ async function changeMembers(
     )
     if (args.loseData)
       losses.push(...lost('files', 'Objects whose last copy is on this member become unreadable.'))
-    if (args.revoke === true && name === 'members.remove')
-      losses.push(...(await PLANS['token.rotate'](node, args)))
+    losses.push(...credentialLosses(result, args))
   }
   const takesVotes = name === 'members.away' ? !('off' in args && args.off) : 'oneVoter' in args
   if (takesVotes && changes.length > 1 && voters.length === 1)
@@ -172,6 +177,23 @@ async function changeMembers(
       ),
     )
   return { ...result, losses }
+}
+
+/** Says which credentials a removal ends, or that those on the removed machine stay valid. */
+function credentialLosses(
+  { revoked }: ChangeResult,
+  { graceMs }: ArgumentsOf<'members.remove'>,
+): Loss[] {
+  if (!revoked)
+    return lost(
+      'credentials',
+      'The topic on that machine still gives full access to this cluster, until you revoke the secret.',
+    )
+  const end = graceMs ? `after ${durationText(graceMs)}` : 'at once'
+  return lost(
+    'credentials',
+    `This revokes the secret of the cluster. The read, write and admin tokens end ${end}, with the links that were made from them. Open invitations end, and the topic alone admits nothing. Apps, commands beside a member, and the tokens and S3 keys of named users keep working.`,
+  )
 }
 
 /**

@@ -79,7 +79,8 @@ export class Operator {
     // Now and then it must be the configuration that the operator has seen.
     const ifConfig = dice.below(4) === 0 ? { ifConfig: newest.index } : {}
     const asked = dice.pick(processes)
-    if (wish.verb !== 'remove' || newest.index % REVOKES_EVERY !== 0) {
+    const removes = wish.verb === 'remove' || wish.verb === 'replace'
+    if (!removes || newest.index % REVOKES_EVERY !== 0) {
       return this.#send(asked, { ...wish, ...ifConfig })
     }
     // Often through the node that is removed, which stops before the secret can be renewed.

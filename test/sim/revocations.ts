@@ -1,6 +1,6 @@
 /**
- * What must follow from `members remove --revoke`: the old secret opens no node that has applied
- * the removal or starts with it in its log, the removed member never holds the next secret, and
+ * What must follow from a removal that revokes: the old secret opens no node that has applied the
+ * removal or starts with it in its log, the removed member never holds the next secret, and
  * that secret comes, whichever node was asked and whichever leads.
  */
 import type { Index, Term } from '../../node/raft/types.ts'

@@ -9,6 +9,8 @@ import {
   decodeChangeRequest,
   encodeChangeRequest,
 } from '../../../../node/members/change-request.ts'
+import { firstAccess } from '../../../../node/members/member-secret.ts'
+import type { ConfigurationRecord } from '../../../../node/raft/types.ts'
 import { MemberAdmin } from '../../../../node/runtime/member-admin.ts'
 import type { ChangeResult } from '../../../../protocol/status.ts'
 import { configurationOf } from '../../../support/raft/raft-cluster.ts'
@@ -24,12 +26,15 @@ const RECORD = {
 }
 
 /** Returns a MemberAdmin whose requests are echoed back as their answers. */
-function echoing(): { admin: MemberAdmin; asked: (ChangeRequest | null)[] } {
+function echoing(record: ConfigurationRecord = RECORD): {
+  admin: MemberAdmin
+  asked: (ChangeRequest | null)[]
+} {
   const asked: (ChangeRequest | null)[] = []
   const made = new MemberAdmin({
     request: (request, answer) => {
       asked.push(request.type === 'change' ? decodeChangeRequest(request.body) : null)
-      answer({ ok: true, index: 1, body: new TextEncoder().encode('{}') })
+      answer({ ok: true, index: 1, body: new TextEncoder().encode('{"voters":[],"learners":[]}') })
     },
     memberId: () => 2,
     noteLeaving: () => {},
@@ -38,7 +43,7 @@ function echoing(): { admin: MemberAdmin; asked: (ChangeRequest | null)[] } {
       run()
       return () => {}
     },
-    config: () => ({ index: 7, record: RECORD }),
+    config: () => ({ index: 7, record }),
   })
   return { admin: made, asked }
 }
@@ -74,6 +79,35 @@ operations('each operation becomes a request', async () => {
   const config = { configIndex: 7, settings: RECORD.settings }
   assert.equal(await made.run('config.get', {}), config)
   assert.is(made.run('stop', {}), null, 'not one of these')
+})
+
+operations(
+  'once the topic alone admits nothing, a removal revokes and leave does not',
+  async () => {
+    const access = { ...firstAccess(() => 'ab'.repeat(16)), epoch: 1 }
+    const { admin, asked } = echoing({ ...RECORD, access, featureLevel: 8 })
+    for (const name of ['members.remove', 'members.replace']) {
+      await admin.run(name, { id: 3, revoke: false })
+      assert.equal(asked.pop()?.revoke, { graceMs: 0 }, name)
+    }
+    await admin.run('leave', {})
+    assert.is(asked.pop()?.revoke, undefined)
+
+    const upgrading = echoing({ ...RECORD, access, featureLevel: 7 })
+    assert.match(await refusal(upgrading.admin.run('members.replace', { id: 3 })), 'members remove')
+    await upgrading.admin.run('members.remove', { id: 3 })
+    assert.equal(upgrading.asked, [{ verb: 'remove', id: '3', revoke: { graceMs: 0 } }])
+  },
+)
+
+operations('where the topic alone admits, an invitation cannot be limited', async () => {
+  const { admin } = echoing()
+  assert.equal(await admin.run('invite', { once: false }), {
+    clusterId: RECORD.clusterId,
+    key: null,
+  })
+  for (const limit of [{ once: true }, { validMs: 0 }])
+    assert.match(await refusal(admin.run('invite', limit)), /^bad-request: .*token rotate/)
 })
 
 operations('settings are checked where they are asked for', async () => {

@@ -33,6 +33,15 @@ export function openStretchCache(disk: HostDisk, dataRoot: string): StretchCache
   }
 }
 
+/** Removes a phrase and its key from the cache. */
+export function forgetPhrase(disk: HostDisk, dataRoot: string, phrase: string): void {
+  const directory = join(dataRoot, APPLICATION_FOLDER)
+  const path = join(directory, FILE_NAME)
+  const entries = read(disk, path)
+  const others = entries.filter(([known]) => known !== phrase)
+  if (others.length < entries.length) write(disk, path, directory, others)
+}
+
 type Entry = readonly [phrase: string, keyHex: string]
 
 function read(disk: HostDisk, path: string): Entry[] {

@@ -55,7 +55,8 @@ export const START: CommandSpec = {
   usualFlags: [...USUAL_FLAGS, 'without', 'away'],
   examples: ['start', 'start <invitation> --name cellar --objects-dir /mnt/disk/raft-p2p'],
   notes: [
-    'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the secret.',
+    'It is `join` with --expect 1, --s3 and --functions, and it makes and keeps the topic.',
+    'In the cluster that it creates, nodes need an invitation and clients a token: the topic alone admits neither.',
     '--s3=false and --functions=false turn those off. A later start reuses the earlier flags that you omit.',
   ],
   load: async () => (await import('./start.ts')).start,
@@ -71,7 +72,7 @@ export const REJOIN: CommandSpec = {
 export const ENDING_COMMANDS: readonly CommandSpec[] = [
   {
     usage: 'leave [name]',
-    help: "this machine's node leaves its cluster for good and stops; its data is archived",
+    help: "this machine's node leaves its cluster for good, stops, and erases the cluster's secret",
     flags: {
       drain: "first move the node's chunks to the other members",
       'one-voter':

@@ -25,7 +25,7 @@ import {
 import { pastable } from '../../options/data-flag.ts'
 import { secretPathsOf } from '../../options/given-options.ts'
 import { createLog, type Log } from '../../options/log.ts'
-import { type ParsedTopic, parseTopic } from '../../options/topic.ts'
+import { type ParsedTopic, parseTopic, randomTopic } from '../../options/topic.ts'
 import { FORMER_WARNING } from '../../protocol/secure/written-topic.ts'
 import type { LocalNode } from '../../server/local-node.ts'
 import {
@@ -47,6 +47,7 @@ import { JoinProgress } from './join-progress.ts'
 import { flagsForStart, rememberedWords } from './kept-flags.ts'
 import { ownLaunch } from './launch.ts'
 import { ownMachine } from './own-machine.ts'
+import { eraseCopiesWhenLeft } from './remains.ts'
 import { serveBeside, serveFlags } from './serve-beside.ts'
 import { idleIfLeft, idleIfRemoved, markWhenLeft } from './stay-left.ts'
 import { tuneV8 } from './v8-flags.ts'
@@ -57,7 +58,16 @@ const DISK_RETRY_MS = 1000
 
 export const join: Run = async (invocation) => {
   const given = givenOf(invocation)
-  const settled = await givenTopic(invocation, given)
+  const settled = await givenTopic(invocation, given).catch(async (error) => {
+    if (!given.has('stay-left')) throw error
+    // A node that has left has emptied the topic file of its service, and needs no topic to idle.
+    const { stayLeft, data, logFormat, logLevel } = optionsOf(invocation, given, randomTopic())
+    const write = (line: string) => void invocation.io.stderr.write(line)
+    const log = createLog({ format: logFormat, level: logLevel, color: false, write })
+    if (stayLeft && (await idleIfLeft(data, log))) return 'idled' as const
+    throw error
+  })
+  if (settled === 'idled') return EXIT.ok
   if (settled === null) {
     throw new UsageError(
       advice`join needs a topic: ${locally('join <topic>')}, RAFT_P2P_TOPIC or --topic-file. Make a random one with: ${locally('topic')}`,
@@ -226,6 +236,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
       isOpening = false
     })
   }
+  eraseCopiesWhenLeft(node, invocation.io.env, log)
   if (options.stayLeft) markWhenLeft(node, log)
   prepared.onStarted?.(node, log)
   node.once('ready', async () => {

@@ -17,9 +17,9 @@ import { identityOf } from '../data/local-data.ts'
  * Returns null if the file is missing or damaged. That is not an error, because a member also has
  * the topic in its data directory.
  */
-export function keptInvitation(root: string): string | null {
+export function keptInvitation(root: string, name = INVITATION_FILE): string | null {
   try {
-    const text = meantTopic(topicInFile(join(root, APPLICATION_FOLDER, INVITATION_FILE)))
+    const text = meantTopic(topicInFile(join(root, APPLICATION_FOLDER, name)))
     return parseTopic(text).clusterId === null ? null : text
   } catch {
     return null
@@ -40,6 +40,15 @@ export function keepInvitation(root: string, invitation: string): void {
       Buffer.from(`${spelledTopic(before ?? '')}\n`),
     )
   writeInvitation(nodeDisk, folder, invitation)
+}
+
+/** Deletes each stored invitation that contains this topic. */
+export function forgetInvitation(root: string, topic: string): void {
+  const folder = join(root, APPLICATION_FOLDER)
+  for (const name of nodeDisk.list(folder).filter((one) => one.endsWith('.invitation'))) {
+    const kept = keptInvitation(root, name)
+    if (kept !== null && parseTopic(kept).text === topic) nodeDisk.remove(join(folder, name))
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * `raft-p2p leave`: removes this machine's node from its cluster. Its data is archived, never
- * deleted.
+ * `raft-p2p leave`: removes this machine's node from its cluster. The node erases the secret, and
+ * with it its log and snapshots. The chunks of files are never deleted.
  */
 
 import { hostname } from 'node:os'
@@ -9,9 +9,10 @@ import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { eraseSecrets } from '../../node/local/erase-secrets.ts'
 import { majority } from '../../node/raft/quorum.ts'
 import { dataFlag } from '../../options/data-flag.ts'
-import { dutyLosses } from '../../protocol/admin/plans.ts'
+import { dutyLosses, LEAVING_LOSSES, linesOf } from '../../protocol/admin/plans.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { withHint } from '../cluster/changes.ts'
 import { CommandError, EXIT, type Invocation, type Run, report, switchFlag } from '../command.ts'
@@ -19,17 +20,17 @@ import { openNode, timeoutOf } from '../connect/with-client.ts'
 import { chooseDirectory, identityOf } from '../data/local-data.ts'
 import { chunksOnLeaving, drainBeforeLeaving } from '../objects/drain.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { serviceCommand, serviceTopicPath } from '../service/systemd.ts'
+import { serviceCommand } from '../service/systemd.ts'
 import { votesAfterLeaving } from './one-voter.ts'
-import { whatStays } from './remains.ts'
+import { eraseCopies } from './remains.ts'
 import { waitUntilStopped } from './stop.ts'
 
 const STATUS_MS_MAX = 1000
 const LEAVE_MS_MAX = 15_000
 
 /**
- * Removes the node from its cluster, waits for it to exit, and archives its data, so that the same
- * `join` command starts a blank node.
+ * Removes the node from its cluster, waits for it to exit, and archives what is left, so that the
+ * same `join` command starts a blank node.
  */
 export const leave: Run = async (invocation) => {
   const node = await chooseDirectory(invocation, 'running node', (slot) => slot.live)
@@ -43,7 +44,8 @@ export const leave: Run = async (invocation) => {
     ...dutyLosses(status, others).map(({ text }) => text),
     ...volumeLines(status),
     ...(service === null ? [] : [advice`Its service idles until: ${service} uninstall`]),
-    ...whatStays(path, serviceTopicPath(invocation.io.env, path)),
+    ...linesOf(LEAVING_LOSSES),
+    `The content of files and the restore points stay in ${path} or its --objects-dir, unencrypted. Before you give this machine away, delete them, and each copy of the topic that you have made.`,
   ]
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,
@@ -59,10 +61,10 @@ export const leave: Run = async (invocation) => {
   const hint = advice`It may have left. See whether it is a member with: ${onCluster('members')}`
   await waitUntilStopped(node, LEAVE_MS_MAX, hint)
   const clusterId = identityOf(path)?.clusterId ?? null
-  const archived = await archiveLeft(node)
+  const archived = await archiveLeft(invocation, node)
   return report(invocation, { left: path, clusterId, archived }, [
     `The node of ${path} has left${clusterId === null ? '' : ` ${clusterId}`}.`,
-    `Its data now lies in ${archived}; the same join starts blank.`,
+    `What is left of it lies in ${archived}. A node that starts here again is blank.`,
     ...votes.lines,
     ...remains,
   ])
@@ -170,10 +172,15 @@ async function leaderOf(client: Client): Promise<number | null | undefined> {
   }
 }
 
-async function archiveLeft({ path }: NodeDirectory): Promise<string> {
+async function archiveLeft({ io }: Invocation, { path }: NodeDirectory): Promise<string> {
   const directory = await takeDirectory(nodeDisk, { data: path })
   try {
-    if (hasLeft(nodeDisk, path)) return archive(nodeDisk, path)
+    if (hasLeft(nodeDisk, path)) {
+      // The node has done both, unless it was killed as it stopped.
+      await eraseCopies(io.env, path)
+      eraseSecrets(path)
+      return archive(nodeDisk, path)
+    }
     const what = `the node of ${path} stopped, but it did not leave its cluster`
     throw new CommandError('internal', what, 'Start it again and see why in its log')
   } finally {

@@ -153,7 +153,7 @@ export const uninstall: Run = async (invocation) => {
       ' ',
     )
   const again = advice`To install it again: ${systemd.isSystem ? advice`sudo ${commandOf('service install')} --run-as ${pastable(user)}` : commandOf('service install')}`
-  const remains = whatStays(data, systemd.topicPath)
+  const remains = textAt(systemd.topicPath) === '' ? [] : whatStays(data, systemd.topicPath)
   const what = [
     `This stops the node of ${data}, and removes ${systemd.unitPath}. The data stays.`,
     ...remains,

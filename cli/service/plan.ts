@@ -216,9 +216,9 @@ async function nodeOf(
   }: Readonly<{ root: string; before: Installed | null; topicPath: string }>,
 ): Promise<Record<'data' | 'topic', string>> {
   const named = given.data ?? before?.data ?? null
-  const written =
-    given.topic ??
-    (before && !isJustRestored(before.data) ? topicFrom({ kind: 'file', value: topicPath }) : null)
+  // A node that has left has emptied the file.
+  const isKept = before && !isJustRestored(before.data) && textAt(topicPath) !== ''
+  const written = given.topic ?? (isKept ? topicFrom({ kind: 'file', value: topicPath }) : null)
   const wanted =
     written === null ? null : (await settleTopic(written, { data: named, dataRoot: root })).topic
   const data =

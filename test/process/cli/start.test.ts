@@ -128,7 +128,9 @@ test('a terminal gets the one line that adds a machine, also after a rotation', 
   await n2.run('raft-p2p leave --yes')
   await again.ended()
   await interrupt(node)
-  await n2.start(QUICK, 'Waiting for a member of cluster')
+  const [topic] = readFileSync(n1.kept, 'utf8').split('.')
+  assert.is(await n2.run(`grep -rl ${topic} .`, 1), '', 'no copy of the topic is left')
+  await n2.start(QUICK, 'cluster.founded')
 })
 
 test('an invitation admits one node for its time, and gives a client nothing', async () => {

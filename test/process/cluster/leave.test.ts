@@ -40,7 +40,7 @@ async function leavesAndComesBack(node: NodeProcess): Promise<void> {
   assert.is(after.clusterId, before.clusterId)
   assert.is.not(after.nodeId, before.nodeId, 'a new member')
   const { data } = await node.running.waitForEvent('node.listening')
-  assert.ok(readdirSync(String(data)).includes('archive-1'), 'nothing is deleted')
+  assert.ok(readdirSync(String(data)).includes('archive-1'), 'its identity is archived')
 }
 
 leaving.before(async () => {
@@ -82,6 +82,7 @@ leaving('killed between asking and going: the next start hears that it has left'
   })
   await node.ready()
   assert.is.not((await node.status()).nodeId, nodeId)
+  assert.not(readdirSync(`${data}/archive-1`).includes('wal'), 'the log has the secret')
 })
 
 leaving.run()

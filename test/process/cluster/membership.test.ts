@@ -172,7 +172,7 @@ async function leave(node: NodeProcess): Promise<void> {
   })
   assert.is(left.code, 0, `${left.stderr}\n${node.running.tail()}`)
   assert.equal(await node.running.ended(), { code: 0, signal: null })
-  assert.ok(readdirSync(data).includes('archive-1'), 'its data is archived')
+  assert.ok(readdirSync(data).includes('archive-1'), 'its identity is archived')
 }
 
 membership('from three to nine, minus two for good, and back to three, under load', async () => {

@@ -137,10 +137,10 @@ test('neither rejoin nor the data of a former member takes the only vote away', 
   // The copy in shed never hears that its member has left.
   await cellar.stop()
   await home.run('cp -r cellar shed')
-  await home.start('cellar')
+  const again = await home.start('cellar')
   await home.until('attic', ({ members }) => members.every(({ link }) => link !== 'down'))
-  await home.run('raft-p2p leave --yes --data cellar && mv cellar/archive-1 left && rm -r cellar')
-  await home.run('mv left cellar')
+  await home.run('raft-p2p members remove cellar --yes --data attic')
+  await again.ended()
   for (const name of ['cellar', 'shed']) {
     assert.is((await recover(name)).includes('does not replace it'), name === 'cellar')
     const refusals = () => attic.events.filter(({ reason }) => reason === 'wrong-cluster').length

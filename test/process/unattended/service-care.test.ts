@@ -95,7 +95,7 @@ withSystemd('a second install keeps each setting, or names it', async () => {
   )
   assert.match(
     await attic.run('sudo', 'raft-p2p service uninstall --dry-run'),
-    /secret stays .*\/etc\/raft-p2p\/topic.*token rotate --revoke/s,
+    /secret stays .*\/etc\/raft-p2p\/topic.*raft-p2p leave/s,
   )
   assert.is(await unit(), first)
   await paste(attic, await attic.run('sudo', 'raft-p2p service uninstall'))

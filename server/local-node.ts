@@ -24,7 +24,6 @@ import type { CallOptions, Client } from '../client/client.ts'
 import { askFiles } from '../client/file-requests.ts'
 import { discoveryOptions } from '../client/locate/discovery-options.ts'
 import {
-  archive,
   type DataDirectory,
   dataRoot,
   markLeft,
@@ -49,6 +48,7 @@ import { Gateway } from '../node/gateway/gateway.ts'
 import type { User } from '../node/gateway/requests/users/user-service.ts'
 import { withRemedy } from '../node/local/damage-remedy.ts'
 import { checkInvite, claimTopic } from '../node/local/directory-checks.ts'
+import { clearAfterLeaving, eraseSecrets } from '../node/local/erase-secrets.ts'
 import { foundingOptions, gatewayLimits, mayPunch } from '../node/local/from-options.ts'
 import { guardedEvents, guardedStorage, guardWith } from '../node/local/guard.ts'
 import { handOver } from '../node/local/hand-over.ts'
@@ -172,7 +172,7 @@ export async function startNode(
     },
   )
   try {
-    if (directory.left) archive(nodeDisk, directory.path)
+    clearAfterLeaving(directory)
     openProgramFolders(nodeDisk, directory.path, folders)
     const node = new LocalNode({
       options,
@@ -536,6 +536,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     // The endpoint file gives local commands this node's address and tokens. Remove it before the
     // port is freed, or they could send a token to another program that takes the port.
     removeEndpoint(nodeDisk, this.#directory.path)
+    this.#runtime.sideFiles.write('the erasure of the secret', () => eraseSecrets(this.directory))
     await Promise.all([
       this.#gateway.close(),
       this.#transport.close().then(linksClosed),
@@ -577,8 +578,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   }
 
   /**
-   * Stops the node once the removal that it asked for is committed. The next start may archive its
-   * data and begin as a blank node.
+   * Stops the node once the removal that it asked for is committed. It erases the secret as it
+   * stops, and the next start begins as a blank node.
    */
   #leave(): void {
     this.#runtime.sideFiles.write('the mark of leaving', () => markLeft(nodeDisk, this.directory))

@@ -146,7 +146,7 @@ export interface GatewayOptions extends TokenEpochs {
 type Pipeline = Exchange[]
 
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
-const TOPIC_ALONE = advice`the cluster has renewed its secret, and the topic alone is not enough: \`${onMachine('a member', 'token')}\` prints a token`
+const TOPIC_ALONE = advice`\`start\` made this cluster or its secret was renewed, so the topic alone is not enough: \`${onMachine('a member', 'token')}\` prints a token`
 /**
  * Stands in for the remote address (`origin`) of clients that connect over a link with the topic,
  * so they all count as one host.

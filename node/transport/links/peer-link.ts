@@ -87,7 +87,7 @@ const GOODBYES: Partial<Record<RefusalReason, string>> = {
     'a peer has met another process with the key of this node: one of the two runs on a copy of a data directory',
   'wrong-cluster': 'the other side belongs to another cluster of this topic',
   'not-invited':
-    'the secret of this cluster was renewed, and the topic alone is not enough any more: ask for an invitation with `raft-p2p invite`',
+    '`start` has created this cluster or its secret was renewed, so the topic alone is not enough: ask for an invitation with `raft-p2p invite`',
   'invitation-ended':
     'this invitation is wrong, used up or expired: ask for another one with `raft-p2p invite`',
 }

@@ -8,6 +8,7 @@ import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
 import { encodeAsciiJson } from '../../base/pure/ascii-json.ts'
 import { FEATURE_LEVEL } from '../../node/members/feature-level.ts'
+import { INVITE_ONLY_ACCESS } from '../../node/members/member-secret.ts'
 import {
   decodeConfigurationRecord,
   encodeConfigurationRecord,
@@ -215,6 +216,8 @@ async function headFor(
     featureLevel: FEATURE_LEVEL,
     settings: {},
     reason: SALVAGED,
+    // The topic may be known from old invitations, which must not turn into the admin secret.
+    access: INVITE_ONLY_ACCESS,
     configuration: {
       voters: [UNUSED_MEMBER_ID],
       votersOutgoing: [],
@@ -225,7 +228,7 @@ async function headFor(
   })
   const meta = { clusterId, index, term: 1, configuration: { index, payload } }
   const lines = [
-    `${lost}, so set them again. If you have ever rotated the secret, do so again: until then the topic alone admits nodes.`,
+    `${lost}, so set them again. The cluster gets a new secret, so new nodes need an invitation, and clients a new token.`,
   ]
   return [{ meta, logTimeMs: 0 }, lines]
 }

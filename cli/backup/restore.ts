@@ -75,7 +75,7 @@ export const restore: Run = async (given) => {
         // topic is the old one.
         lines.push(
           old.record.reason === SALVAGED
-            ? 'Role tokens and generated S3 keys stay valid only under the old topic, and if the secret was never rotated.'
+            ? 'The role tokens are new. Generated S3 keys stay valid only under the old topic.'
             : await topicLine(invocation, destination, old, backup),
         )
       }

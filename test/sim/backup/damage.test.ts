@@ -15,6 +15,7 @@ import { copiesOf, PATHS, Repository, type StoredBackup } from '../../../backup/
 import { salvage } from '../../../backup/salvage/salvage.ts'
 import { settingsOn } from '../../../backup/settings.ts'
 import { StateReader } from '../../../backup/state-reader.ts'
+import { makeInvitation } from '../../../client/admin/members.ts'
 import { CONFIG_FILES } from '../../../protocol/backup-files.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { BackupLab, command, filesIn, flipBit, nodeIn, outputOf } from '../../support/backup-lab.ts'
@@ -301,6 +302,8 @@ for (const [name, damage] of LOSSES)
       assert.match(said, /so set them again.*Access is strict now/s)
       assert.not.match(said, 'NEW topic')
       const node = await nodeIn(data)
+      const { key: invitation } = await makeInvitation(await node.client())
+      assert.type(invitation, 'string', 'the topic alone admits nothing')
       const found = []
       for await (const { key, value } of (await node.client()).list('key/'))
         found.push(keys.get(key) === value)

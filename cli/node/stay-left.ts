@@ -6,7 +6,7 @@
  */
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import { plainFields, type Text } from '../../base/pure/advice.ts'
+import { advice, locally, plainFields, type Text } from '../../base/pure/advice.ts'
 import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../directory/directory.ts'
 import { standingIn } from '../../directory/identity-file.ts'
 import { revivalText } from '../../directory/launch-file.ts'
@@ -46,8 +46,10 @@ export async function idleIfLeft(data: string | null, log: Log): Promise<boolean
     .map(({ path }) => markIn(path))
     .find((one) => nodeDisk.stat(one) !== null)
   if (mark === undefined) return false
-  const advice = `to join again as a new member, remove ${mark} and restart`
-  await idle(log, { detail: 'this node has left its cluster', advice })
+  await idle(log, {
+    detail: 'this node has left its cluster',
+    advice: advice`to join again as a new member, remove ${mark} and restart. A service has erased its topic, and instead needs an invitation: ${locally('service install --topic-file FILE')}`,
+  })
   return true
 }
 

@@ -115,7 +115,8 @@ carrier(
         assert.is(await outcome(), 'waits', name)
         admin.ownRemoval.committed(AT)
         const report = { changes: ['member 2 (n2) is removed'], voters: [1, 3], learners: [] }
-        assert.equal(await outcome(), { configIndex: 7, dryRun: false, ...report }, name)
+        const more = name === 'leave' ? {} : { revoked: false }
+        assert.equal(await outcome(), { configIndex: 7, dryRun: false, ...report, ...more }, name)
         assert.is(timers.size, 0)
       }
     }

@@ -94,10 +94,11 @@ export const RECOVERY_COMMANDS: readonly Entry[] = [
         help: 'make a data directory that begins a new cluster from a snapshot file',
         notes: [
           'The file - is stdin: gunzip < snapshot.raft.gz | raft-p2p snapshot restore - --data DIR',
-          'To move to a new topic, give this command the old topic, and start the node with the new one. Without the old topic, no app runs until its next deploy.',
+          'A snapshot with apps needs the old topic. To move to a new topic, give this command the old one, and start the node with the new one.',
         ],
         flags: {
           'objects-dir DIR': "write the assets of large sites here, for join's --objects-dir",
+          'without-apps': 'go on without the old topic; no app then runs until its next deploy',
           ...RESTORE_FLAGS,
         },
         load: async () => (await import('./snapshot-restore.ts')).restore,

@@ -56,6 +56,7 @@ import {
 import { type InputStream, inputStream } from './input-stream.ts'
 import { checkMemory } from './memory-check.ts'
 import { floorOf, warnOfClock } from './new-revisions.ts'
+import { requireTopicOfApps } from './snapshot-apps.ts'
 import { restoreAssets } from './snapshot-assets.ts'
 
 /** Where the snapshot comes from, and what comes with it. */
@@ -115,6 +116,8 @@ export async function restoreFrom(
     removeCopies = atAnyEnd(() => nodeDisk.remove(folder))
     const { old, file } = await load(invocation, source, folder)
     const { offer } = file
+    // A backup brings the admin token that opens its apps.
+    if (!complete) await requireTopicOfApps(invocation, old, destination)
     await confirmOnTerminal(invocation, planFor(offer))
     // `backup restore` passes the function `complete`, which writes all chunks, including those of
     // the assets.

@@ -5,7 +5,7 @@
 import type { CertificatePair } from './gateway/certificate.ts'
 import type { Alarms } from './runtime/monitors/alarms.ts'
 import type { Gauged } from './runtime/monitors/member-reports.ts'
-import type { NodeStatus } from './service.ts'
+import type { Backup, NodeStatus } from './service.ts'
 
 export interface Feature {
   /**
@@ -30,6 +30,11 @@ export interface Feature {
   readonly operations?: Readonly<Record<string, (args: never) => Promise<unknown>>>
   /** Wraps every admin operation, which it may refuse by not calling `run`. */
   guard?(name: string, args: unknown, run: () => Promise<unknown>): Promise<unknown>
+  /**
+   * Adds the feature's data to a snapshot that a client has asked for. Closing the result closes
+   * `snapshot`.
+   */
+  completeSnapshot?(snapshot: Backup, signal: AbortSignal): Promise<Backup>
   /** Takes the node's renewed certificate. */
   renewCertificate?(tls: CertificatePair): void
   /** Runs when the cluster's valid tokens have changed. */
@@ -86,6 +91,12 @@ export class Features implements Required<Omit<Feature, 'operations'>> {
       () =>
         one.guard?.(name, args, inner) ?? inner()
     return this.#all.reduceRight(wrap, run)()
+  }
+
+  async completeSnapshot(snapshot: Backup, signal: AbortSignal): Promise<Backup> {
+    let whole = snapshot
+    for (const one of this.#all) whole = (await one.completeSnapshot?.(whole, signal)) ?? whole
+    return whole
   }
 
   renewCertificate(tls: CertificatePair): void {

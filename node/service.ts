@@ -121,9 +121,10 @@ export interface Service {
   timeMoves(): number
   /**
    * Makes a backup of the whole state at one index, no older than the call. Answers once, usually
-   * within seconds; returns a function that cancels. The caller closes the backup.
+   * within seconds; returns a function that cancels. The caller closes the backup. The assets of
+   * large sites follow the state, unless `isStateOnly`.
    */
-  backup(answer: (backup: Backup | ErrorBody) => void): () => void
+  backup(answer: (backup: Backup | ErrorBody) => void, isStateOnly?: boolean): () => void
   /** Runs an admin operation by name, such as `stop`. Rejects with ErrorBody-shaped errors. */
   admin(name: string, args: unknown): Promise<unknown>
 }
@@ -158,6 +159,10 @@ export interface Backup {
     readonly sizeBytes: number
     /** SHA-256 of the file, 64 lower-case hex digits. */
     readonly checksum: string
+    /** Whether assets and a trailer (protocol/etcd/snapshot-trailer.ts) follow the state. */
+    readonly hasAssets?: boolean
+    /** Names the assets that could not be read, and says why. */
+    readonly lacks?: string
   }
   /**
    * Reads at most 1 MiB, and nothing beyond the end of the file. `done` gets null when the file

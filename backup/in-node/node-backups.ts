@@ -12,6 +12,7 @@ import type { Client } from '../../client/client.ts'
 import type { Feature } from '../../node/features.ts'
 import { refused } from '../../node/local/note-admin.ts'
 import type { Runtime } from '../../node/runtime/runtime.ts'
+import type { Backup } from '../../node/service.ts'
 import type { Log } from '../../options/log.ts'
 import type { BACKUP_OPERATIONS } from '../../protocol/admin/features.ts'
 import type { Handlers } from '../../protocol/admin/row.ts'
@@ -100,6 +101,15 @@ export class NodeBackups implements Feature {
         '"schedule" must be null, or have a location, a key, cron and keep within their limits',
       )
     },
+  }
+
+  async completeSnapshot(snapshot: Backup, signal: AbortSignal): Promise<Backup> {
+    const { wholeSnapshot } = await import('./whole-snapshot.ts')
+    const whole = await wholeSnapshot(this.#parts, snapshot, signal)
+    const { lacks } = whole.info
+    if (lacks !== undefined)
+      this.#parts.log('warn', 'snapshot.incomplete', { text: `a snapshot lacks ${lacks}` })
+    return whole
   }
 
   status(): { backup?: BackupStatus } {

@@ -9,15 +9,14 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, Snapshot } from '../../client/client.ts'
 import { findCluster } from '../../client/locate/find-cluster.ts'
 import { RaftError } from '../../protocol/errors.ts'
-import { paddingAfter } from '../../protocol/etcd/snapshot-trailer.ts'
-import { CommandError, type Invocation, type Run, UsageError, warn } from '../command.ts'
+import { CommandError, type Invocation, type Run, textFlag, UsageError, warn } from '../command.ts'
 import { timeoutOf, withClientAt } from '../connect/with-client.ts'
 import { isStdout, reportOutput, type Write, withOutput } from '../output/output-file.ts'
 import { withProgress } from '../output/progress.ts'
 import { needWholeOutput } from '../stdio.ts'
-import { appendAssets } from './snapshot-assets.ts'
 
 const STATUS_MS_MAX = 1000
+const EXTENDED_MS = 30 * 60_000
 const METADATA_ONLY = advice`This snapshot holds only the metadata of objects, such as files and databases. \`${onCluster('backup')}\` also holds their data.`
 
 export const save: Run = async (invocation) => {
@@ -32,12 +31,14 @@ export const save: Run = async (invocation) => {
   }
   const target = await findCluster(invocation)
   const timeoutMs = timeoutOf(invocation)
+  const isDefault = textFlag(invocation, 'timeout') === null
   const saved = await withOutput(invocation, file, (write) =>
     // A snapshot transfer is tied to its connection, so the client must not follow the leader to
     // another node.
     withClientAt(
       { ...target, role: 'admin', timeoutMs, followLeader: false, operator: true },
-      async (client) => saveWhole(invocation, client, await begin(client, timeoutMs), write),
+      async (client) =>
+        saveWhole(invocation, client, await begin(client, timeoutMs, isDefault), write),
     ),
   )
   const { bytes, index, sha256 } = saved
@@ -49,41 +50,35 @@ export const save: Run = async (invocation) => {
 
 async function saveWhole(invocation: Invocation, client: Client, snapshot: Snapshot, write: Write) {
   const hash = createHash('sha256')
-  let bytes = 0
-  const add: Write = (piece) => {
+  await transfer(invocation, snapshot, (piece) => {
     hash.update(piece)
-    bytes += piece.length
     return write(piece)
-  }
-  await transfer(invocation, snapshot, add)
-  if (hash.copy().digest('hex') !== snapshot.checksum)
-    throw brokenOff('its checksum does not match')
-  const stateBytes = bytes
-  const lacksObjectData = await addAssets(invocation, client, add)
-  if (bytes > stateBytes) {
-    await add(paddingAfter(stateBytes, bytes))
-    await add(hash.copy().digest())
-  }
-  const { clusterId, index } = snapshot
-  const sha256 = hash.digest('hex')
+  })
+  const { clusterId, index, sizeBytes: bytes, checksum: sha256, lacks } = snapshot
+  if (hash.digest('hex') !== sha256) throw brokenOff('its checksum does not match')
+  if (lacks !== undefined) warn(invocation.io, `the snapshot lacks ${lacks}`)
+  const lacksObjectData =
+    lacks !== undefined || (await hasOtherBuckets(invocation, client, snapshot))
   return { bytes, sha256, clusterId, index, ...(lacksObjectData && { lacksObjectData }) }
 }
 
 /**
- * Appends the assets, and returns whether the cluster has objects whose data the file lacks. If the
- * node stops answering now, the snapshot is already saved, so that is only a warning.
+ * Whether the cluster has buckets whose data the file lacks. If the node stops answering now, the
+ * snapshot is already saved, so that is only a warning.
  */
-async function addAssets(invocation: Invocation, client: Client, write: Write): Promise<boolean> {
+async function hasOtherBuckets(
+  invocation: Invocation,
+  client: Client,
+  { hasAssets }: Snapshot,
+): Promise<boolean> {
   try {
     const { buckets = 0 } = (await client.status()).objects ?? {}
-    if (buckets === 0) return false
-    const { saved, missing } = await appendAssets(invocation, client, write)
-    return missing > 0 || buckets > (saved > 0 ? 1 : 0)
+    return buckets > (hasAssets ? 1 : 0)
   } catch (error) {
     if (!(error instanceof RaftError)) throw error
     warn(
       invocation.io,
-      advice`the node did not say whether the cluster has buckets, so the assets of large sites are missing. ${METADATA_ONLY}`,
+      advice`the node did not say whether the cluster has buckets. ${METADATA_ONLY}`,
     )
     return false
   }
@@ -91,14 +86,17 @@ async function addAssets(invocation: Invocation, client: Client, write: Write): 
 
 /**
  * Requests the snapshot. The timeout covers only the wait until it is ready; the transfer of the
- * bytes has no time limit.
+ * bytes has no time limit. A node reads all assets in that time, so the default timeout is extended
+ * if the node and its cluster are working.
  */
-async function begin(client: Client, timeoutMs: number): Promise<Snapshot> {
+async function begin(client: Client, timeoutMs: number, mayExtend: boolean): Promise<Snapshot> {
   try {
     return await client.snapshot({ timeoutMs })
   } catch (error) {
     if ((error as { readonly code?: unknown }).code !== 'timeout') throw error
-    throw await whyNone(client, timeoutMs)
+    const why = await whyNone(client, timeoutMs)
+    if (why.code !== 'timeout' || !mayExtend) throw why
+    return begin(client, EXTENDED_MS, false)
   }
 }
 

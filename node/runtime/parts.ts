@@ -83,7 +83,7 @@ export interface RuntimeParts {
   readonly accessChanged?: () => void
   readonly admin: (name: string, args: unknown) => Promise<unknown>
   /** The node's features, which add to its status and alarms. Absent in the simulator. */
-  readonly features?: Pick<Features, 'status' | 'showAlarms' | 'guard'>
+  readonly features?: Pick<Features, 'status' | 'showAlarms' | 'guard' | 'completeSnapshot'>
   readonly shown: Pick<StatusParts, 'version' | 'runtime' | 'topic'>
   /**
    * `meter` collects metrics, and `report` formats them. Both are absent in the simulator, which

@@ -54,7 +54,7 @@ import type {
   WatchRead,
   WatchScope,
 } from '../service.ts'
-import { backupAfterRead } from '../snapshots/snapshot-backup.ts'
+import { backupAfterRead, completedBackup } from '../snapshots/snapshot-backup.ts'
 import { type PurgeNeed, SnapshotDriver } from '../snapshots/snapshot-driver.ts'
 import { AppliedState, type StateRestorer } from '../state/applied-state.ts'
 import type { ChangeHistory } from '../state/machine.ts'
@@ -724,7 +724,10 @@ export class Runtime implements Service, TransportEvents {
     return this.#memberAdmin.noteRekeyed(epoch)
   }
 
-  backup(answer: (backup: Backup | ErrorBody) => void): () => void {
+  backup(answer: (backup: Backup | ErrorBody) => void, isStateOnly = false): () => void {
+    const { features } = this.#parts
+    if (features && !isStateOnly)
+      return completedBackup((given) => this.backup(given, true), features, answer)
     const begin = (): (() => void) => {
       this.#wake()
       return this.#snapshots?.backup(answer) ?? (() => {})

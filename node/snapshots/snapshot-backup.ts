@@ -6,6 +6,7 @@
 import { StorageError } from '../../directory/storage-error.ts'
 import { LIMITS } from '../../options/config.ts'
 import { type ErrorBody, errorBody } from '../../protocol/protocol.ts'
+import type { Features } from '../features.ts'
 import type { Index } from '../raft/types.ts'
 import type { Backup, Service } from '../service.ts'
 import type {
@@ -85,6 +86,34 @@ export class Backups {
       },
       close: () => reader.close(),
     }
+  }
+}
+
+/**
+ * Begins a backup of the state, and lets the features add their data to it. Returns a function that
+ * cancels.
+ */
+export function completedBackup(
+  begin: Service['backup'],
+  features: Pick<Features, 'completeSnapshot'>,
+  answer: (backup: Backup | ErrorBody) => void,
+): () => void {
+  const wanted = new AbortController()
+  const { signal } = wanted
+  const cancel = begin((state) => {
+    if ('code' in state) return answer(state)
+    features.completeSnapshot(state, signal).then(
+      (whole) => (signal.aborted ? whole.close() : answer(whole)),
+      ({ message }: Error) => {
+        state.close()
+        if (!signal.aborted)
+          answer(errorBody('internal', `this node cannot complete a snapshot: ${message}`))
+      },
+    )
+  })
+  return () => {
+    wanted.abort()
+    cancel()
   }
 }
 

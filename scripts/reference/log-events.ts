@@ -112,6 +112,8 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'node.stopping': 'The node begins to shut down.',
   'request.failed': 'A client request failed unexpectedly, and was answered with `internal`.',
   'role.changed': 'The Raft role of this node changed: `from`, `to`.',
+  'snapshot.incomplete':
+    'A snapshot that a client has asked for lacks assets of a site, because they cannot be read. `text` names the site.',
   'snapshot.installed': 'A snapshot from another member has replaced the state of this node.',
   'snapshot.not-installed': 'A snapshot from another member could not be stored.',
   'snapshot.not-saved': 'A snapshot could not be written.',

@@ -28,15 +28,16 @@ const LOCAL_RANGE = {
 
 /**
  * Sends a snapshot file in this project's own format as fast as the client reads it, and then the
- * padding and checksum that etcdctl expects (protocol/etcd/snapshot-trailer.ts).
+ * padding and checksum that etcdctl expects (protocol/etcd/snapshot-trailer.ts). A file with
+ * assets has those already.
  */
 export const snapshot: Streaming<object> = async (rpc) => {
   const backup = await rpc.call.ask<Backup | ErrorBody>('read', (answer) =>
     (rpc.call.user ?? rpc.backend).service.backup(answer),
   )
   if ('code' in backup) throw new Refusal(backup)
-  const { sizeBytes } = backup.info
-  const padding = paddingAfter(sizeBytes)
+  const { sizeBytes, hasAssets } = backup.info
+  const padding = hasAssets ? NO_BYTES : paddingAfter(sizeBytes)
   const hash = createHash('sha256')
   try {
     for (let at = 0; at < sizeBytes && !rpc.isOver; await rpc.room()) {
@@ -52,6 +53,7 @@ export const snapshot: Streaming<object> = async (rpc) => {
       hash.update(blob)
       rpc.send({ remainingBytes: sizeBytes + padding.length - at, blob })
     }
+    if (hasAssets) return
     rpc.send({ blob: padding })
     rpc.send({ blob: hash.update(padding).digest() })
   } finally {

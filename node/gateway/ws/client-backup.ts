@@ -24,9 +24,10 @@ export class ClientBackup {
   /**
    * Opens a new backup. The previous backup is closed, and an earlier `open` that still waits for
    * its snapshot gets an error. `readsLevel` is the highest feature level that the client reads. A
-   * client that only copies the bytes names none.
+   * client that only copies the bytes names none, and asks for the assets too.
    */
-  open(answer: (info: Backup['info'] | ErrorBody) => void, readsLevel: unknown = null): void {
+  open(answer: (info: Backup['info'] | ErrorBody) => void, args?: unknown): void {
+    const { readsLevel = null, withAssets } = (args ?? {}) as Record<string, unknown>
     this.#release()
     this.#waiting?.(
       errorBody(
@@ -50,7 +51,7 @@ export class ClientBackup {
       }
       this.#open = made
       answer(made.info)
-    })
+    }, withAssets !== true)
   }
 
   /**

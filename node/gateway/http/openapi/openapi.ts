@@ -487,7 +487,8 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
       answer: json(object({ leaderId: orNull(COUNT), leaderUrl: orNull(TEXT), term: WHOLE })),
     },
     'GET /v1/snapshot': {
-      summary: 'a snapshot of the replicated state, without the data of larger objects',
+      summary:
+        'a snapshot of the replicated state and the assets of sites, without the data of other large objects',
       answer: { 'application/octet-stream': {} },
       headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
       errors: ['disk-full'],

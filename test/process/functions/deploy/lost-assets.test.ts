@@ -2,10 +2,12 @@
 // long
 /** A large site in a snapshot file, and its assets when they are lost in some way. */
 import { hash, randomBytes } from 'node:crypto'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { randomTopic } from '../../../../options/topic.ts'
 import { loseCopy } from '../../../support/process/chunk-damage.ts'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
 import {
@@ -13,6 +15,7 @@ import {
   eventually,
   Running,
   runtimeCommand,
+  TOPIC,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
 import { asAdmin, chunkFilesOf } from '../../../support/process/s3-cluster.ts'
@@ -32,7 +35,7 @@ let first: AppNode
 
 test.after(cleanUp)
 
-async function restore(input: string, ...flags: string[]) {
+async function attempt(input: string, flags: readonly string[]) {
   const data = join(temporaryDirectory(), 'data')
   const { cli } = BUILD
   const command = [
@@ -45,7 +48,12 @@ async function restore(input: string, ...flags: string[]) {
     stdin: true,
   })
   running.child.stdin?.end(input === '-' ? readFileSync(file) : '')
-  assert.is((await running.ended(60_000)).code, 0, running.stderr)
+  return { data, running, code: (await running.ended(60_000)).code }
+}
+
+async function restore(input: string, ...flags: string[]) {
+  const { data, running, code } = await attempt(input, [...flags, '--topic', TOPIC])
+  assert.is(code, 0, running.stderr)
   const start = async () => {
     const app = first.with({ data, args: [...(first.node.options.args ?? []), ...flags] })
     await app.node.ready()
@@ -97,7 +105,59 @@ step('a snapshot file brings the keys and the whole site back', async () => {
   await app.killAll()
 })
 
-step('it does from stdin too, into a folder for the chunks', async () => {
+step('HTTP, the library and the etcd API give the same file as the command', async () => {
+  const app = await (await restore(file)).start()
+  await expectPage(app)
+  const url = await app.node.url()
+  const token = (await app.raft('token', '--role', 'admin')).trim()
+  const headers = { authorization: `Bearer ${token}` }
+  const ways: Record<string, () => Promise<Buffer>> = {
+    async http() {
+      const answer = await fetch(`${url}/v1/snapshot`, { headers })
+      const bytes = Buffer.from(await answer.arrayBuffer())
+      assert.is(answer.headers.get('raft-snapshot-sha256'), hash('sha256', bytes))
+      return bytes
+    },
+    library: () =>
+      asAdmin(app.node, async (db) => {
+        const { chunks, sizeBytes, checksum } = await db.snapshot()
+        const bytes = await buffer(chunks)
+        assert.equal([sizeBytes, checksum], [bytes.length, hash('sha256', bytes)])
+        return bytes
+      }),
+    async etcd() {
+      const init = { method: 'POST', headers, body: '{}' }
+      const lines = (await (await fetch(`${url}/v3/maintenance/snapshot`, init)).text()).trim()
+      const blobs = lines.split('\n').map((line) => JSON.parse(line).result.blob)
+      return Buffer.concat(blobs.map((blob) => Buffer.from(blob, 'base64')))
+    },
+  }
+  for (const [way, download] of Object.entries(ways)) {
+    const bytes = await download()
+    // etcdctl accepts only whole sectors that are followed by their checksum.
+    assert.is(bytes.length % 512, 32, way)
+    assert.is(hash('sha256', bytes.subarray(0, -32)), bytes.subarray(-32).toHex(), way)
+    const path = join(temporaryDirectory(), way)
+    writeFileSync(path, bytes)
+    const { stdout, stderr } = await restore(path)
+    assert.equal([stderr, /has \d+ large assets/.exec(stdout)?.[0]], ['', 'has 40 large assets'])
+  }
+  const state = await asAdmin(app.node, (db) => db.snapshot({ readsLevel: 1000 }))
+  assert.ok(state.sizeBytes < 1_000_000, 'a caller that parses the state gets nothing else')
+  await app.killAll()
+})
+
+step('a restore whose apps would not run is refused, unless that is asked for', async () => {
+  for (const flags of [[], ['--topic', randomTopic()]]) {
+    const { data, running, code } = await attempt(file, flags)
+    assert.is.not(code, 0)
+    assert.match(running.stderr, /1 app \(site\).*--topic-file.*--without-apps/s)
+    assert.not(existsSync(join(data, 'identity.json')))
+  }
+  assert.is((await attempt(file, ['--without-apps'])).code, 0)
+})
+
+step('a restore works from stdin too, into a folder for the chunks', async () => {
   const app = await (await restore('-', '--objects-dir', temporaryDirectory())).start()
   assert.equal(await missingAt(app), [])
   await app.killAll()

@@ -275,6 +275,10 @@ export interface SnapshotInfo {
   readonly sizeBytes: number
   /** SHA-256 of the bytes, in hex. */
   readonly checksum: string
+  /** Whether the assets of large sites follow the state. */
+  readonly hasAssets?: boolean
+  /** Names the assets that are missing because the node could not read them, and says why. */
+  readonly lacks?: string
 }
 
 export interface Snapshot extends SnapshotInfo {
@@ -845,14 +849,16 @@ export class Client implements OperationMethods {
   /**
    * Downloads the replicated state of the cluster, with every write that was acknowledged before
    * the call. Needs the admin role, and a client that stays with its node: `followLeader: false`.
-   * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot lacks
-   * the data of larger objects in buckets. A caller that parses the snapshot names the highest
-   * feature level that it reads as `readsLevel`. A cluster of a higher level then refuses with
-   * `unsupported`.
+   * `timeoutMs` and `signal` cover opening the snapshot, not reading its chunks. The snapshot has
+   * the assets of sites, which the node reads once before it answers, but lacks the data of other
+   * large objects in buckets. A caller that parses the state names the highest feature level that
+   * it reads as `readsLevel`, and gets the state alone. A cluster of a higher level then refuses
+   * with `unsupported`.
    */
   async snapshot(options: CallOptions & { readonly readsLevel?: number } = {}): Promise<Snapshot> {
     checkMethod('snapshot', options)
-    const args = { readsLevel: options.readsLevel ?? null }
+    const { readsLevel = null } = options
+    const args = { readsLevel, withAssets: readsLevel === null }
     const info = (await this.#adminCall('snapshot.open', args, options, readJson)) as SnapshotInfo
     const read = (offset: number) =>
       this.#adminCall('snapshot.read', { offset }, {}, ({ body }) => body)

@@ -609,9 +609,9 @@ export class ClientConnection {
       this.#answer(pending, answer)
       this.#closeIfExpired()
     }
-    const { offset, readsLevel } = (args ?? {}) as Record<string, unknown>
+    const { offset } = (args ?? {}) as Record<string, unknown>
     if (name === 'snapshot.read') return this.#backup.read(offset, settle)
-    this.#backup.open((info) => settle('code' in info ? info : encodeJson(info)), readsLevel)
+    this.#backup.open((info) => settle('code' in info ? info : encodeJson(info)), args)
   }
 
   #timeout(wantedMs: number): number {

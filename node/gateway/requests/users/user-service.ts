@@ -124,11 +124,11 @@ export class User {
         const timer = setTimeout(wake, RECHECK_MS)
         return () => clearTimeout(timer)
       },
-      backup: (answer) => {
+      backup: (answer, isStateOnly) => {
         let cancel = (): void => {}
         const cancelCheck = this.#confirmRoot((error) => {
           if (error !== null) answer(error)
-          else cancel = node.backup(answer)
+          else cancel = node.backup(answer, isStateOnly)
         })
         return () => {
           cancelCheck()

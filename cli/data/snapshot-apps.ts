@@ -15,7 +15,12 @@ import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { CommandError, type Invocation, switchFlag } from '../command.ts'
 import type { Destination } from './destination.ts'
 
-/** Throws if the state has apps, and no topic that the restored node will know opens any of them. */
+/** A record begins with its signature. Keys from etcd may have the same prefix, and are no apps. */
+const SEALED = /^[0-9a-f]{64}\n/
+
+/**
+ * Throws if the state has apps, and no topic that the restored node will know opens any of them.
+ */
 export async function requireTopicOfApps(
   invocation: Invocation,
   { applied, record }: OldState,
@@ -24,7 +29,8 @@ export async function requireTopicOfApps(
   const items = applied.changes?.itemsUnder?.(Buffer.from(FUNCTIONS_PREFIX)) ?? []
   const apps = [...items].flatMap(({ key, value }) => {
     const name = nameIn(Buffer.from(key).toString())
-    return name === null ? [] : { name, sealed: decodeRecordText(value) }
+    const sealed = name === null ? '' : decodeRecordText(value)
+    return name !== null && SEALED.test(sealed) ? { name, sealed } : []
   })
   if (apps.length === 0 || switchFlag(invocation, 'without-apps')) return
   const topics = [topic, readTopic(nodeDisk, path)].filter((one) => one !== null)

@@ -94,6 +94,12 @@ export const invite: Run = async (invocation) => {
       advice`the cluster is not founded yet, so it has no id to put in an invite: start its first nodes with ${locally('join')}, then try again`,
     )
   }
+  // A node that has not been upgraded yet ignores a limit that it cannot enforce.
+  if (key === null && isLimited)
+    throw new CommandError(
+      'bad-request',
+      advice`this invitation could not expire or be used up. First run: ${onCluster('token rotate')}`,
+    )
   // Resolve the topic again. Version 0.1.0 read some inputs as a different topic, and connecting
   // has just shown which reading this cluster uses.
   const made = spelledTopic(inviteOf((await topicHere(invocation)) ?? named, clusterId, key))

@@ -4,7 +4,7 @@
  */
 
 import { hostname } from 'node:os'
-import { advice, locally, onCluster, type Text } from '../../base/pure/advice.ts'
+import { advice, locally, onCluster, onMachine, type Text } from '../../base/pure/advice.ts'
 import { callAdmin, dryRun } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { archive, hasLeft, type NodeDirectory, takeDirectory } from '../../directory/directory.ts'
@@ -46,6 +46,7 @@ export const leave: Run = async (invocation) => {
     ...(service === null ? [] : [advice`Its service idles until: ${service} uninstall`]),
     ...linesOf(LEAVING_LOSSES),
     `The content of files and the restore points stay in ${path} or its --objects-dir, unencrypted. Before you give this machine away, delete them, and each copy of the topic that you have made.`,
+    advice`If somebody may have copied the secret, or could recover deleted files from this disk, also run on another member: ${onMachine('a member', 'token rotate --revoke')}`,
   ]
   const what = [
     `${identityOf(path)?.name ?? 'The node'}, the node of ${path}, leaves its cluster for good and stops. One member fewer holds the data.`,

@@ -70,7 +70,9 @@ export interface FoundingOptions extends ModeOptions {
   /** The record recovered from disk, or blankRecord if there is none. */
   readonly record: FoundingRecord
   readonly settings: Settings
-  /** The access record of the first entry. All peers can read an offer, so it must hold no secret. */
+  /**
+   * The access record of the first entry. All peers can read an offer, so it must hold no secret.
+   */
   readonly access?: AccessRecord | undefined
   /**
    * The highest feature level that this build supports (docs/reference/compatibility.md);

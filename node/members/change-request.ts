@@ -105,7 +105,8 @@ const isRequest = objectOf({
       isRotation(value) || isInvitation(value) || isRekeyed(value) || isNote(value),
   ),
   /**
-   * For `remove` and `replace`: the entry that removes the member also revokes the cluster's secret.
+   * For `remove` and `replace`: the entry that removes the member also revokes the cluster's
+   * secret.
    */
   revoke: optional(objectOf({ graceMs: period })),
   /**

@@ -62,7 +62,9 @@ const ATTEMPTS_MAX = 30
  */
 const RENEWAL_MS_MAX = 5000
 const POLL_MS = 20
-/** Below this feature level, the leader may take a `replace` that revokes for a malformed request. */
+/**
+ * Below this feature level, the leader may take a `replace` that revokes for a malformed request.
+ */
 const REVOKING_REPLACE_LEVEL = 8
 const NO_REVOKING_REPLACE = advice`a replacement can revoke the secret only once all members are upgraded. Until then remove the member, and a stand-by gets its vote: ${onCluster('members remove ID')}`
 const UNLIMITED = advice`an invitation to this cluster cannot expire or be used up, because it contains the topic, which alone gives full access. To end that, and with it the present tokens, first run: ${onCluster('token rotate')}`
@@ -138,9 +140,10 @@ export class MemberAdmin {
   }
 
   /**
-   * Removes a member at an operator's request. Its disk yields the tokens, so the same entry revokes
-   * the secret, and the leader renews it. So this node may remove itself. While the topic alone
-   * admits, that is done only on request, because it would lock out all who rely on the topic.
+   * Removes a member at an operator's request. Its disk yields the tokens, so the same entry
+   * revokes the secret, and the leader renews it. So this node may remove itself. While the topic
+   * alone admits, that is done only on request, because it would lock out all who rely on the
+   * topic.
    */
   async #remove(
     verb: 'remove' | 'replace',
@@ -220,8 +223,10 @@ export class MemberAdmin {
     const { once = false, validMs } = (args ?? {}) as Record<string, unknown>
     await this.untilRenewed()
     const { clusterId = null, access } = this.#parts.config()?.record ?? {}
-    if (topicAdmits(access))
-      return once || validMs != null ? rejected(UNLIMITED) : { clusterId, key: null }
+    if (topicAdmits(access)) {
+      const isLimited = clusterId !== null && (once || validMs != null)
+      return isLimited ? rejected(UNLIMITED) : { clusterId, key: null }
+    }
     const key = this.#parts.randomId()
     await this.#changeAccess('invite', {
       type: 'invite',

@@ -54,7 +54,7 @@ export const CASES: Record<PublicName, Case> = {
   'members.away': { args: { id: 'n3' }, words: 'n3', isOnlyTried, loses: ['votes'] },
   'leader.transfer': { args: { to: 'nobody' }, words: 'nobody', refusal: 'not-found' },
   // The command acts on a data directory, and takes no token.
-  leave: { words: null, isOnlyTried, loses: ['copies', 'member'] },
+  leave: { words: null, isOnlyTried, loses: ['copies', 'member', 'secret'] },
   'token.rotate': { args: { revoke: true }, words: '--revoke', isOnlyTried, loses: ['credentials'] },
   // These two commands need the topic, which gives every role.
   invite: { words: null },

@@ -91,7 +91,8 @@ test('that directory is recovered', async () => {
 
 test('the snapshot file is restored', async () => {
   const data = temporaryDirectory()
-  await outputOf('present', ['snapshot', 'restore', join(unpacked(), 'backup'), '--data', data])
+  const file = join(unpacked(), 'backup')
+  await outputOf('present', ['snapshot', 'restore', file, '--data', data, '--topic', 'demo'])
   await checkServed(data, expected.inBackup)
 })
 

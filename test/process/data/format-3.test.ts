@@ -104,7 +104,7 @@ test('a backup, restored beside its chunks', async () => {
   const folder = temporaryDirectory()
   const { backup } = unpackFixture(FIXTURES, folder)
   const data = join(folder, 'beside-backup')
-  await outputOf('present', ['snapshot', 'restore', backup, '--data', data])
+  await outputOf('present', ['snapshot', 'restore', backup, '--data', data, '--topic', 'demo'])
   await checkServed(data, expected.inBackup, ['before'])
 })
 

@@ -117,8 +117,9 @@ step('the cluster', async () => {
   await post('/v1/files/link', 404, { body: { bucket: 'absent', key: 'a' } })
   await node.call('GET /v1/files', 404, { query: { bucket: 'absent', key: 'a' } })
   await post('/v1/token', 200, { body: { role: 'read' } })
+  await post('/v1/invite', 200, { body: {} })
+  await post('/v1/invite', 400, { body: { once: true, validMs: 60_000 } })
   // The new leader refuses changes until it has committed an entry.
-  await succeeds('/v1/invite', { once: true, validMs: 60_000 })
   await succeeds('/v1/leave', {})
   // With the secret, the token of this test ends too.
   node.url = (await founders[1]?.url()) ?? ''

@@ -16,7 +16,7 @@ import { ASSETS, LONG_VALUE } from '../../../fixtures/v6/contents.ts'
 import { filesIn, flipBit } from '../../../support/backup-lab.ts'
 import { freePort } from '../../../support/free-port.ts'
 import { NAMED_CERTIFICATES } from '../../../support/network/certificate.ts'
-import { eventually, http, temporaryDirectory } from '../../../support/process/harness.ts'
+import { eventually, http, TOPIC, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
 import { importRelease, LAST_RELEASE } from '../../../support/release.ts'
 import { seededBytes } from '../../../support/seeded-bytes.ts'
@@ -444,8 +444,8 @@ function operations(cluster: Installation): Feature[] {
         const file = join(temporaryDirectory(), 'snapshot')
         await cluster.run(['snapshot', 'save', file])
         // Only the present version can restore a snapshot of its own feature level.
-        if (round === 'after')
-          await outputOf('present', ['snapshot', 'restore', file, '--data', temporaryDirectory()])
+        const flags = ['--data', temporaryDirectory(), '--topic', TOPIC]
+        if (round === 'after') await outputOf('present', ['snapshot', 'restore', file, ...flags])
         const members: { memberId: number; role: string }[] = JSON.parse(
           await cluster.run('members --json'),
         )

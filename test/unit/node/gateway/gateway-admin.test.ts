@@ -72,7 +72,7 @@ admin('each admin operation reaches the service under its name, with its argumen
     assert.is(answer.status, 200, `${path} ${answer.text}`)
     const { losses = [], ...result } = answer.json
     assert.equal(result, RESULT)
-    assert.is(losses.length, /remove|replace/.test(path) ? 1 : 0, path)
+    assert.is(losses.length, /remove|replace/.test(path) ? 2 : 0, path)
     assert.equal(lab.service.admins.pop(), { name, args }, path)
   }
 })

@@ -151,6 +151,8 @@ function askRemote<T>(
   ask: (client: Client) => Promise<T>,
 ): Promise<T | null> {
   return withClient(invocation, 'admin', ask, OPERATOR).catch((error) => {
+    // The topic does not open that cluster, so nothing that is derived from it would be valid.
+    if (failureOf(error).code === 'unauthorised') throw error
     warn(invocation.io, `the request to the nodes of --connect failed: ${failureOf(error).message}`)
     return null
   })

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '../../../node/members/feature-level.ts'
 import { unpackFixture } from '../../fixtures/packed.ts'
 import { EARLY_KEYS, FILE, KEYS, MEMBERS } from '../../fixtures/three-members/contents.ts'
 import {
@@ -48,13 +48,13 @@ function unpacked(format: number) {
   }
 }
 
-async function checkServed(node: NodeProcess, keys: Map<string, string>): Promise<void> {
+async function checkServed(node: NodeProcess, keys: Map<string, string>, level = FEATURE_LEVEL): Promise<void> {
   assert.equal(await list(await node.ready(), 'key'), keys)
-  assert.is((await node.status()).featureLevel, FEATURE_LEVEL)
+  await eventually(`level ${level}`, async () => (await node.status()).featureLevel === level)
 }
 
 for (let format = 1; format <= RELEASED_LEVEL; format++) {
-  test(`format ${format}: two members serve all data at the present level, and the third follows`, async () => {
+  test(`format ${format}: two members serve all data, and with the third the level rises`, async () => {
     const { n1, n2, n3, start } = unpacked(format)
     const nodes = [start(n1), start(n2)]
     for (const node of nodes) await node.running.waitForEvent('node.listening')
@@ -62,12 +62,11 @@ for (let format = 1; format <= RELEASED_LEVEL; format++) {
     const db = await clientOf('present', nodes)
     await db.put('first', 'v', { ttlMs: 3_600_000 }).finally(() => db.close())
     await outputOf('present', ['bucket', 'create', 'later', '--data', n2])
-    for (const node of nodes) await checkServed(node, KEYS)
-    if (format < FEATURE_LEVEL)
-      await eventually('a snapshot of the present level', () => hasSnapshotOfThisLevel(n2))
+    for (const node of nodes) await checkServed(node, KEYS, FEATURE_LEVEL_MIN)
 
     const late = start(n3)
     await checkServed(late, KEYS)
+    await eventually('a snapshot of the present level', () => hasSnapshotOfThisLevel(n2))
     await checkInStep([...nodes, late])
     assert.equal(
       (await agreed([...nodes, late]))[0]?.members.map(({ role }) => role),

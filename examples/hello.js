@@ -2,6 +2,7 @@
 export default {
   async fetch(request, env) {
     console.log(request.method, request.url)
-    return new Response(`${env.GREETING ?? 'hello'} number ${await env.kv.increment('visits')}\n`)
+    const { value } = await env.kv.increment('apps/hello/visits')
+    return new Response(`${env.GREETING ?? 'hello'} number ${value}\n`)
   },
 }

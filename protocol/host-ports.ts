@@ -91,10 +91,7 @@ export function logPathOf(folder: string, name: string): string {
 
 export const APP_TOKEN_PREFIX = 'app.'
 
-/**
- * Returns the token of a function's own user. A function on the built-in engine gets it if the
- * setting `access` is `strict` (access-setting.ts).
- */
+/** Returns the token of a function's own user, with which it runs on the built-in engine. */
 export function appTokenOf(name: string, adminToken: string): string {
   const signature = createHmac('sha256', adminToken).update(`raft-p2p app ${name}`)
   return `${APP_TOKEN_PREFIX}${name}.${signature.digest('base64url')}`

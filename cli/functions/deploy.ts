@@ -10,7 +10,7 @@ import { namesModule } from '../../functions/build/project/entry.ts'
 import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
 import { rootUrls, unclaimedPort } from '../../functions/deploy/addresses.ts'
-import { ALL_KEYS, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
+import { buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
@@ -28,7 +28,6 @@ import {
   switchFlag,
   textFlag,
   UsageError,
-  warn,
   withClusterFlags,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
@@ -87,8 +86,6 @@ export const deploy: Run = async (invocation) => {
       printWarnings(invocation, { warnings }),
     )
     const { plan, present, losses } = planned
-    // Scripts compare the output of a single module's deploy, so this warns only on a terminal.
-    if (planned.isUnconfined && invocation.io.stderr.isTTY) warn(invocation.io, ALL_KEYS)
     if (switchFlag(invocation, 'dry-run')) await planned.check()
     const what = [
       `This deploys ${plan.name}${present.version === 0 ? '' : ` in place of version ${present.version}`}.`,

@@ -10,7 +10,7 @@ const GRANTS: Flags = {
   'write-range FROM..TO': 'read and write them',
   'read-bucket BUCKET': 'read and list the objects of this bucket',
   'write-bucket BUCKET': 'read and write them; create, configure and remove the bucket',
-  'call APP': "call this app through `proxy`; strict access requires this grant; '*' for all",
+  'call APP': "call this app through `proxy`; '*' for all",
 }
 const ROAMING: Flags = {
   roaming: 'the token also finds the cluster from any network, for commands and for `proxy`',

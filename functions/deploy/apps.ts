@@ -39,7 +39,7 @@ import {
   rolledBack,
   startApp,
 } from './changes.ts'
-import { ALL_KEYS, buildApp, planDeploy, workingUrls } from './deploy.ts'
+import { buildApp, planDeploy, workingUrls } from './deploy.ts'
 import type { Choices } from './release.ts'
 import { type HostOutcome, rollout } from './rollout.ts'
 import { rolloutOfCode } from './server-start.ts'
@@ -63,7 +63,7 @@ const DEPLOY: Rules<DeployOptions> = {
   ...CHANGE,
   name: STRING,
   env: STRING,
-  // A misspelt engine must not count as the built-in one, on which an app may get all keys.
+  // A misspelt engine must not count as the built-in one.
   engine: { ...oneOf('workerd', 'built-in'), tolerates: () => false },
   kind: { ...oneOf('site', 'server'), tolerates: () => false },
   port: { wanted: 'an integer from 1 to 65535', fits: integer(1, 65_535) },
@@ -111,7 +111,6 @@ export class Apps {
     const warnings: Text[] = []
     const planned = await planDeploy(access, built, choices, (more) => warnings.push(...more))
     const { plan, present, losses } = planned
-    if (planned.isUnconfined) warnings.push(ALL_KEYS)
     requireWanted(options)
     if (options.dryRun) {
       await planned.check()

@@ -5,7 +5,6 @@
  */
 
 import type { Text } from '../../base/pure/advice.ts'
-import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { type Plan, planOf } from '../build/project/plan.ts'
 import { type Code, codeFor, projectOf } from '../build/project/project.ts'
@@ -54,11 +53,6 @@ export interface DeployPlan {
   readonly plan: Plan
   readonly present: FunctionRecord
   readonly losses: readonly Loss[]
-  /**
-   * Whether a new app would get all keys, as on the built-in engine without the setting
-   * `access=strict`.
-   */
-  readonly isUnconfined: boolean
   /** Whether its code routes by path, and so would not work below the prefix `/fn/NAME`. */
   readonly hasRoutes: boolean
   /** Runs the checks of `apply`, and changes nothing. */
@@ -68,8 +62,6 @@ export interface DeployPlan {
    */
   apply(takesPoint: boolean): Promise<Released>
 }
-
-export const ALL_KEYS = advice`on the built-in engine this app can read and write all keys. To limit it to its own, add --engine workerd, or run: ${onCluster('config set access=strict')}`
 
 export async function buildApp(source: AppSource): Promise<BuiltApp> {
   const build = await buildOf(source, () => Promise.reject(new NeedsCluster())).catch((error) =>
@@ -116,7 +108,6 @@ export async function planDeploy(
       kind: 'objects',
       text: `The app loses the Durable Objects of the class ${one}.`,
     })),
-    isUnconfined: present.version === 0 && engine === 'built-in' && !access.confinesApps,
     hasRoutes: routesByPath(code.source),
     check: async () => warn((await checkRelease(access, project, choices)).warnings),
     async apply(takesPoint) {

@@ -19,7 +19,7 @@ import {
   secretIn,
   USER_TOKEN,
 } from '../build/project/secret-files.ts'
-import type { Access } from '../serving/access.ts'
+import { type Access, tokenOf } from '../serving/access.ts'
 import { PROJECT_MODULES } from '../workerd/server-program.ts'
 
 interface Published {
@@ -51,11 +51,10 @@ const DERIVED_S3_SECRET = /(?<![\da-f])[\da-f]{40}(?![\da-f])/g
 export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code): Promise<Searched> {
   const files = [...assetsOf(plan), ...filesOfServer(plan, code)]
   if (files.length === 0) return { plan, code, warnings: [] }
-  const read = await callAdmin(access.client, 'token', { role: 'read' })
   const tokens = Object.entries({
     admin: access.adminToken,
-    write: access.writeToken,
-    read: read.token,
+    write: await tokenOf(access.client, 'write'),
+    read: await tokenOf(access.client, 'read'),
   })
   const { clusterId } = await access.client.status()
   // An admin token from before a rotation may still be accepted, or open the secrets of apps.

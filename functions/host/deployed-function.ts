@@ -11,12 +11,13 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { plain } from '../../base/pure/advice.ts'
 import type { TlsTrust } from '../../client/node.ts'
 import { inNetworks } from '../../discovery/addresses.ts'
+import { appTokenOf } from '../../protocol/host-ports.ts'
 import { callerOf, peerOf, type Trust } from '../caller.ts'
 import { CannotConfine } from '../child-command.ts'
 import type { FunctionEvent } from '../messages.ts'
 import { RequestMeter } from '../request-meter.ts'
 import { RestartDelay } from '../restart-delay.ts'
-import { type Access, tokenOfFunction } from '../serving/access.ts'
+import type { Access } from '../serving/access.ts'
 import { redactorOf } from '../serving/redaction.ts'
 import type { Running, RunningEvents } from '../serving/running.ts'
 import { loadBlob } from '../store/blobs.ts'
@@ -286,7 +287,7 @@ export class DeployedFunction {
     if (access === before.access) return
     // The host has reconnected. A process that holds an outdated token must be replaced.
     const holdsToken = this.running instanceof FunctionProcess
-    if (holdsToken && this.#token !== tokenOfFunction(before.access, record.name))
+    if (holdsToken && access.adminToken !== before.access.adminToken)
       this.#replace(null, REPLACED_MS_MAX)
     this.#listen()
   }
@@ -447,7 +448,7 @@ export class DeployedFunction {
   }
 
   get #token(): string {
-    return tokenOfFunction(this.deployment.access, this.record.name)
+    return appTokenOf(this.record.name, this.deployment.access.adminToken)
   }
 
   #spawn(version: Version, packed: Uint8Array): Running {

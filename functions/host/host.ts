@@ -343,9 +343,8 @@ export class FunctionHost {
   }
 
   /**
-   * Creates the function's user, because the function may have been deployed before `access=strict`
-   * was set, under which each function runs as a user of its own. The first attempt fails if
-   * another host has just added that user.
+   * Creates the user of a function on the built-in engine, and grants it what this version needs.
+   * The first attempt fails if another host has just added that user.
    */
   async #prepareUser({ client }: Access, record: FunctionRecord): Promise<void> {
     await prepareAccount(client, record)
@@ -368,8 +367,8 @@ export class FunctionHost {
   ): Promise<void> {
     const item = await storedAt(access, name, keyOf(name), reading)
     const record = item?.record ?? null
-    const isConfined = access.confinesApps && record !== null && engineOf(record) === 'built-in'
-    if (isConfined && reading.consistency !== 'stale') await this.#prepareUser(access, record)
+    const isBuiltIn = record !== null && engineOf(record) === 'built-in'
+    if (isBuiltIn && reading.consistency !== 'stale') await this.#prepareUser(access, record)
     await confirmAccess(access)
     signal.throwIfAborted()
     if (item !== null && record === null) this.#unsigned.add(name)

@@ -1,7 +1,4 @@
-/**
- * Decides whether the user behind `raft-p2p proxy` may call an app, under the setting
- * `access=strict`.
- */
+/** Decides whether the user behind `raft-p2p proxy` may call an app. */
 
 import type { Client } from '../../client/client.ts'
 import { callerPrefixOf } from '../../protocol/access-setting.ts'

@@ -1,6 +1,6 @@
 /**
- * The user and the bucket of a function on workerd, or of any function under the setting
- * `access=strict`. They outlast the function, so a later deploy under the same name finds its data.
+ * The user and the bucket of a function. They outlast the function, so a later deploy under the
+ * same name finds its data.
  */
 
 import { hash } from 'node:crypto'

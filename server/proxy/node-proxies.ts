@@ -3,8 +3,8 @@
  * but those of its own token or keys. `raft-p2p run` has such links too (volume-routes.ts). It may
  * open one with a plain token, and that link then leads only to volumes.
  *
- * If the setting `access` is `strict` (protocol/access-setting.ts), a stream to the apps names the
- * link's user, and the host checks that user's grants for each request.
+ * A stream to the apps names the link's user, and the host checks that user's grants for each
+ * request.
  *
  * A proxy with the topic gets the key of each new epoch over its link, and keeps it only in memory.
  * So it is refused after `token rotate --revoke`, after its own restart, or if it sleeps through a
@@ -70,24 +70,25 @@ export class NodeProxies implements Feature {
   readonly #services: Readonly<Partial<Record<ProxyService, Dial>>>
   readonly #volumes: VolumeRoutes
   #isDraining = false
-  #isStrict: boolean
 
   constructor(parts: NodeProxiesParts) {
     this.#parts = parts
     this.#volumes = new VolumeRoutes({ ...parts, links: this.#links })
     this.visitors = new VolumeVisitors(parts.volumes, this.#volumes)
     const { listenForApi, store } = parts
-    this.#isStrict = parts.tokens().access === 'strict'
     this.#services = {
       api: onLoopback(listenForApi),
       ...(store && {
         s3: onLoopback(() => store.objects.listenForProxies()),
-        apps: ({ caller: { user, role }, s3Port }) =>
-          store.apps.open(
+        apps: (link) => {
+          const { s3Port } = link
+          const user = limitedUserOf(link)
+          return store.apps.open(
             ANY_APP,
             s3Port ? `${PROXY_ADDRESS}:${s3Port}` : PROXY_ADDRESS,
-            this.#isStrict && user && role !== 'admin' ? [user.name] : [],
-          ),
+            user ? [user.name] : [],
+          )
+        },
       }),
     }
   }
@@ -126,14 +127,7 @@ export class NodeProxies implements Feature {
   }
 
   renewTokens(): void {
-    const wasStrict = this.#isStrict
-    this.#isStrict = this.#parts.tokens().access === 'strict'
-    for (const link of this.#links) {
-      // An open connection to the apps keeps the rights that it began with, so a user's link is
-      // closed when the setting `access` changes them.
-      if (this.#isStillAdmitted(link) && link.caller.user && this.#isStrict !== wasStrict)
-        link.socket.close(CLOSE.stopping, 'the setting `access` has changed')
-    }
+    for (const link of this.#links) this.#isStillAdmitted(link)
   }
 
   drain(): void {
@@ -191,9 +185,7 @@ export class NodeProxies implements Feature {
       const far = await toApps(link).catch(() => null)
       return far ? splice(stream, far) : refuseOn(stream, 503, NO_HOST)
     }
-    const { user, role } = link.caller
-    const isChecked = this.#isStrict && user && role !== 'admin'
-    if (isChecked && !user.mayRead(rangeOf(toBytes(callerPrefixOf(name)))))
+    if (limitedUserOf(link)?.mayRead(rangeOf(toBytes(callerPrefixOf(name)))) === false)
       return refuseOn(stream, 403, needsCallGrant(name))
     return this.visitors.serve(
       stream,
@@ -201,6 +193,11 @@ export class NodeProxies implements Feature {
       { address: PROXY_ADDRESS, s3Port: link.s3Port ?? 0 },
     )
   }
+}
+
+/** Returns the link's named user, unless it is an administrator, who may call every app. */
+function limitedUserOf({ caller: { user, role } }: Link): Link['caller']['user'] {
+  return role === 'admin' ? undefined : user
 }
 
 /** Dials a port on loopback, which `listen` opens at the first call. */

@@ -5,9 +5,9 @@
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { readStreamBytes } from '../../../base/text/read.ts'
-import { type Client, type Held, type Office, RaftError } from '../../../client/client.ts'
+import type { Client, Held, Office } from '../../../client/client.ts'
 import { onAbort } from '../../../client/signals.ts'
-import { ownPrefixOf, userOf } from '../account.ts'
+import { withGrantAdvice } from '../../bindings/refusals.ts'
 import { type FromHost, lineOf, messageIn, OPTIONS_AT, type ToHost } from './call-messages.ts'
 
 const CALL_BYTES_MAX = 64 * 1024 * 1024
@@ -43,16 +43,10 @@ export class ClientCalls {
       (error): FromHost =>
         error === call.thrown
           ? { type: 'rethrow' }
-          : { type: 'error', value: this.#withAdvice(error) },
+          : { type: 'error', value: withGrantAdvice(error, this.#name, message.args[0]) },
     )
     this.#open.delete(message.id)
     outgoing.end(lineOf(last))
-  }
-
-  #withAdvice(error: unknown): unknown {
-    if (!(error instanceof RaftError) || error.code !== 'unauthorised') return error
-    const advice = `This function may use keys and lock names under ${ownPrefixOf(this.#name)}. For others: raft-p2p user grant ${userOf(this.#name)} --write PREFIX`
-    return Object.assign(new Error(`${error.message}. ${advice}`), error)
   }
 }
 

@@ -22,18 +22,16 @@ export const APPS_OPERATION: Operation = {
 
 export function sendApps(parts: AppParts, exchange: Exchange): void {
   const { request, call } = exchange
-  const { reports = [], memberId, access } = parts.service.status()
-  const isStrict = access?.setting === 'strict'
+  const { reports = [], memberId } = parts.service.status()
   const isProxied = parts.isProxied(request.socket)
   const asked = hostnameOf(request.headers.host ?? '') ?? ''
   const apps = new Map<string, string[]>()
   for (const report of reports) {
     const isOwn = report.memberId === memberId
     for (const { name, urls = [] } of report.functions ?? []) {
-      // A caller that comes through `raft-p2p proxy` can use every app, unless the setting `access`
-      // is `strict` (protocol/access-setting.ts). Then it needs a grant for the app.
-      const needed = isProxied ? isStrict && callerPrefixOf(name) : `functions/${name}`
-      if (needed && call.user?.mayRead(rangeOf(Buffer.from(needed))) === false) continue
+      // A user that comes through `raft-p2p proxy` sees the apps that it may call.
+      const needed = isProxied ? callerPrefixOf(name) : `functions/${name}`
+      if (call.user?.mayRead(rangeOf(Buffer.from(needed))) === false) continue
       const usable = isProxied ? [] : urls.flatMap((url) => usableUrl(url, isOwn, asked) ?? [])
       const known = apps.get(name) ?? []
       apps.set(name, isOwn ? [...usable, ...known] : [...known, ...usable])

@@ -239,7 +239,7 @@ export function subprotocolsOf(request: Asking): string[] {
  * Returns why a request looks remote or proxied. Returns null if it came over loopback, with
  * HTTP/1.1 and without forwarding headers.
  */
-function whyNotLocal(request: Asking): string | null {
+export function whyNotLocal(request: Asking): string | null {
   if (!isLoopbackAddress(request.socket.remoteAddress)) return 'the caller is on another machine'
   // Any version but HTTP/1.1 counts as proxied: nginx before 1.29.7 proxies with HTTP/1.0 by
   // default, which hardly any client uses. A later nginx that runs as the node's user is not

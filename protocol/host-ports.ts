@@ -5,6 +5,7 @@ import { createHash, createHmac } from 'node:crypto'
 import { BOUNDS_MS } from '../base/pure/histogram.ts'
 import {
   type Checked,
+  flag,
   integer,
   listOf,
   objectOf,
@@ -74,6 +75,7 @@ export const isHostReport = objectOf({
     listOf(
       objectOf({
         name: text(64),
+        isPrivate: optional(flag),
         restarts: integer(0),
         work: isWork,
         urls: optional(listOf(text(REPORTED_URL_CHARS_MAX), 2)),

@@ -371,6 +371,8 @@ export interface DomainStatus {
 export interface FunctionLoad {
   /** The name of the function. */
   readonly name: string
+  /** Whether the member's ports serve it only to local callers. */
+  readonly isPrivate?: boolean
   /** The HTTP requests that have ended. */
   readonly requests: number
   /** Those with a status of 500 or above. */

@@ -37,6 +37,7 @@ import {
   type FunctionRecord,
   keyOf,
   openWithAny,
+  PRIVATE,
   type Stopped,
   withSettingsOf,
 } from '../../functions/store/record.ts'
@@ -316,7 +317,7 @@ export class AppUndo {
 
   /**
    * Returns the record to store: the old code with the app's current settings. A copy under another
-   * name also gets its own data, and no port or host names.
+   * name also gets its own data, and is private.
    */
   #draftOver(original: FunctionRecord): Draft {
     const { codeOf: _, ...old } = withSettingsOf(original, this.#old)
@@ -329,8 +330,7 @@ export class AppUndo {
       bindings: withEnv({ ...old.bindings, kv }, (one) =>
         one.type === 'shared' ? one.declared : one,
       ),
-      port: null,
-      hosts: [],
+      ...PRIVATE,
       stopped: { is: 'copy' },
     }
   }

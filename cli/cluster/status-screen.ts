@@ -7,6 +7,7 @@ import colors from 'picocolors'
 import { advice, onCluster, plain, type Text, textIn } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { NodeStatus } from '../../client/client.ts'
+import { appsText } from '../../diagnosis/apps.ts'
 import { backupText, pointsText } from '../../diagnosis/backups.ts'
 import {
   awaitsAdmission,
@@ -138,6 +139,7 @@ function facts(status: NodeStatus, look: Look): string[] {
   const objects = objectsOf(status)
   const room = roomText(status)
   const version = versionsText(status)
+  const apps = appsText(status)
   const rows = {
     cluster: `${status.clusterId ?? 'not founded yet'}, topic ${status.topic}`,
     ...(status.isDrill && {
@@ -155,6 +157,7 @@ function facts(status: NodeStatus, look: Look): string[] {
       ...(status.s3Url !== undefined && { s3: status.s3Url }),
       ...(room !== null && { room }),
     }),
+    ...(apps !== null && { apps }),
     ...(status.points && { undo: pointsText(status.points) }),
     ...(status.backup && { backup: backupText(status.backup, status.members) }),
     ...(status.alerts && { alerts: `to ${status.alerts}` }),

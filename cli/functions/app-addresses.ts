@@ -7,6 +7,12 @@ import { domainUrl } from '../../diagnosis/domains.ts'
 import type { Io } from '../command.ts'
 import { proxyFor } from '../proxy/running-proxy.ts'
 
+/** Returns the domains that lead to the app. */
+export async function domainsOf(client: Client, app: string): Promise<string[]> {
+  const { domains = [] } = await client.status()
+  return domains.filter(({ kind, to }) => kind === 'app' && to === app).map(({ name }) => name)
+}
+
 /**
  * Returns the lines that tell the user where to open the app. `urls` are the addresses that its
  * hosts report. From a laptop in another network those are unreachable, so the lines then name the

@@ -23,12 +23,15 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'deploy <name> --rollback': 'deploy the previous code again',
     },
     notes: [
+      "A new app is private: it answers on a member's loopback, and through `proxy` to users with --call. --public, --port, --host or a domain publishes it.",
       '--port, --host, --cron, --watch and --retries stay for later versions, until you give them as none.',
       'A deployed function keeps its engine until you give --engine, and stays a site or a server until you give --kind.',
     ],
     flags: {
       'port N': 'serve it at the root of this port on every machine',
       'host NAME,...': 'serve it at the root of these host names on the shared port',
+      public: 'let anyone who reaches the shared port call it; later versions stay public',
+      private: 'make it private again, without its port and host names',
       ...PROJECT,
       'keep-running':
         'start it without a request, and never stop it when idle (default for a server)',
@@ -137,6 +140,18 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         help: 'remove a setting or a secret',
         flags: { ...DESTRUCTIVE, ...CLIENT },
         load: async () => (await import('./functions.ts')).unset,
+      },
+      {
+        usage: 'functions public <name>',
+        help: 'let anyone who reaches the shared port call a function',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).makePublic,
+      },
+      {
+        usage: 'functions private <name>',
+        help: "let a function answer only on a member's loopback, through `proxy` and at its domains; it loses its port and host names",
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).makePrivate,
       },
       {
         usage: 'functions allow <name> <addresses>',

@@ -11,6 +11,7 @@ import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
 import { rootUrls, unclaimedPort } from '../../functions/deploy/addresses.ts'
 import { buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
+import { exposureText } from '../../functions/deploy/privacy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
@@ -31,7 +32,7 @@ import {
   withClusterFlags,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
-import { addressLines } from './app-addresses.ts'
+import { addressLines, domainsOf } from './app-addresses.ts'
 import { engineOfFlag, hostsOfFlag, kindOfFlag, portOfFlag } from './deploy-flags.ts'
 import { NO_HOST } from './function-logs.ts'
 import { rollback, withAccess } from './functions.ts'
@@ -49,6 +50,8 @@ const FOR_NEW_CODE = [
   'retries',
   'port',
   'host',
+  'public',
+  'private',
   'env',
   'engine',
   'kind',
@@ -121,6 +124,7 @@ export const deploy: Run = async (invocation) => {
         : reported
     const isAtRoot = plan.recognised || planned.hasRoutes || needsRoot(record)
     const needsAddress = isAtRoot && record.port === null && record.hosts.length === 0
+    const domains = await domainsOf(access.client, record.name).catch(() => [])
     const lines = [
       `${hasFailed ? 'stored' : 'deployed'} ${record.name}, version ${record.version}`,
       ...(nodes.length === 0
@@ -130,12 +134,13 @@ export const deploy: Run = async (invocation) => {
             record.name,
             urls,
           )),
+      exposureText(record, domains),
       ...engineNote(record),
       ...recognisedNote(plan),
       ...(isKeptRunning(record)
         ? [isServer(record.bindings.workerd) ? KEPT_ONCE : KEPT_ON_EACH]
         : []),
-      ...(needsAddress ? await portAdvice(invocation, access, record.name) : []),
+      ...(needsAddress && domains.length === 0 ? await portAdvice(invocation, access) : []),
       ...(plan.config !== null && !plan.recognised && namesModule(path)
         ? [`configured by ${plan.config.file}`]
         : []),
@@ -154,10 +159,9 @@ export const deploy: Run = async (invocation) => {
  * Suggests a port for an app that has neither a port nor a domain. The version is already deployed,
  * so a failure here only omits the advice.
  */
-async function portAdvice(invocation: Invocation, access: Access, name: string): Promise<Text[]> {
-  const known = Promise.all([unclaimedPort(access), access.client.status()])
-  const [port, status] = await known.catch(() => [])
-  if (!status || status.domains?.some(({ kind, to }) => kind === 'app' && to === name)) return []
+async function portAdvice(invocation: Invocation, access: Access): Promise<Text[]> {
+  const port = await unclaimedPort(access).catch(() => null)
+  if (port === null) return []
   const environment = textFlag(invocation, 'env')
   const words = [...invocation.args, ...(environment === null ? [] : ['--env', environment])]
   const command = onCluster(['deploy', ...words.map(pastable), `--port ${port}`].join(' '))
@@ -194,7 +198,10 @@ async function choicesOf(invocation: Invocation): Promise<Choices> {
   const port = textFlag(invocation, 'port')
   const host = textFlag(invocation, 'host')
   const owningApp = textFlag(invocation, 'share-with')
+  const [isPublic, isPrivate] = ['public', 'private'].map((flag) => switchFlag(invocation, flag))
+  if (isPublic && isPrivate) throw new UsageError('give either --public or --private')
   return {
+    ...((isPublic || isPrivate) && { isPublic }),
     ...(await triggersOf(invocation)),
     ...(switchFlag(invocation, 'keep-running') && { keepsRunning: true }),
     ...(switchFlag(invocation, 'no-keep-running') && { keepsRunning: false }),

@@ -18,6 +18,7 @@ import {
   startApp,
 } from '../../functions/deploy/changes.ts'
 import { requireAsPlanned } from '../../functions/deploy/losses.ts'
+import { exposureText, lostAddresses } from '../../functions/deploy/privacy.ts'
 import { rollout } from '../../functions/deploy/rollout.ts'
 import {
   changeVariables,
@@ -26,7 +27,14 @@ import {
   noVariable,
 } from '../../functions/deploy/variables.ts'
 import { type Access, accessOf } from '../../functions/serving/access.ts'
-import { type FunctionRecord, isKeptRunning, stoppedText } from '../../functions/store/record.ts'
+import {
+  type Exposure,
+  type FunctionRecord,
+  isKeptRunning,
+  isPrivate,
+  PRIVATE,
+  stoppedText,
+} from '../../functions/store/record.ts'
 import {
   addVersion,
   functionNames,
@@ -51,6 +59,7 @@ import { whilePaused } from '../d1/pause.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { wholeNumber } from '../output/words.ts'
 import { DeleteGuard } from '../undo/before-delete.ts'
+import { domainsOf } from './app-addresses.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenEnv } from './given-env.ts'
 import { givenSecret } from './given-secret.ts'
@@ -74,6 +83,8 @@ export const env: Run = onAnyName(setFromFile)
 export const unset: Run = onExisting(setVariable('unset'))
 export const allow: Run = onExisting(setLimit((text) => ({ allowed: allowedOf(text) })))
 export const memory: Run = onExisting(setLimit((text) => ({ memoryMb: memoryMbOf(text) })))
+export const makePublic: Run = onExisting(setExposure({ isPublic: true }))
+export const makePrivate: Run = onExisting(setExposure(PRIVATE))
 
 function onExisting(action: Action): Run {
   return onName(ifExisting(action))
@@ -183,16 +194,34 @@ function setLimit(
   return async (invocation, access, name) => {
     const change = changeOf(invocation.args[1] ?? '')
     const { allowed = [] } = await presentOf(access, name)
-    const record = await addVersion(access, name, async (present) => {
-      if (present.version === 0)
-        throw new CommandError('not-found', `${name} must be deployed first`)
-      return { ...present, ...change }
-    })
+    const record = await changeDeployed(access, name, change)
     const dropped = allowed.filter((one) => change.allowed?.includes(one) === false)
     if (dropped.length > 0)
       warn(invocation.io, `the list replaces the earlier one, which drops ${dropped.join(', ')}`)
     return served(invocation, access, record, [advice`${name}  ${summaryOf(record)}`])
   }
+}
+
+function setExposure(change: Partial<Exposure>): Action {
+  return async (invocation, access, name) => {
+    const before = await presentOf(access, name)
+    const record = await changeDeployed(access, name, change)
+    return served(invocation, access, record, [
+      exposureText(record, await domainsOf(access.client, name)),
+      ...lostAddresses(before, record),
+    ])
+  }
+}
+
+function changeDeployed(
+  access: Access,
+  name: string,
+  change: Partial<FunctionRecord>,
+): Promise<FunctionRecord> {
+  return addVersion(access, name, (present) => {
+    if (present.version === 0) throw new CommandError('not-found', `${name} must be deployed first`)
+    return { ...present, ...change }
+  })
 }
 
 function setVariable(word: 'set' | 'secret' | 'unset'): Action {
@@ -260,6 +289,7 @@ function summaryOf(record: FunctionRecord | null): Text {
   const { version, crons, watch, port, hosts, settings, secrets } = record
   const parts = [
     `version ${version}`,
+    isPrivate(record) ? 'private' : 'public',
     port && `port ${port}`,
     ...hosts,
     ...crons.map(({ text }) => `at ${text}`),

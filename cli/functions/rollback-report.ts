@@ -29,6 +29,7 @@ export function keptLines(record: FunctionRecord): Text[] {
     memoryMb: memoryMb ? [byCommand(`the limit of ${memoryMb} MiB`, 'memory', 'default')] : [],
     port: port === null ? [] : [byFlag(`the port ${port}`, '--port none')],
     hosts: hosts.length > 0 ? [byFlag(`the address ${hosts.join(', ')}`, '--host none')] : [],
+    isPublic: record.isPublic ? [byFlag('--public', '--private')] : [],
     keepsRunning: keepsRunning ? [byFlag('--keep-running', '--no-keep-running')] : [],
   }
   const lines = Object.values(kept).flat()

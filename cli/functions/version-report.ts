@@ -3,7 +3,7 @@
 import type { Text } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import type { HostOutcome } from '../../functions/deploy/rollout.ts'
-import { engineOf, type FunctionRecord } from '../../functions/store/record.ts'
+import { engineOf, type FunctionRecord, isPrivate } from '../../functions/store/record.ts'
 import { EXIT, type Invocation, report } from '../command.ts'
 
 /**
@@ -30,10 +30,12 @@ export function reportVersion(
 /**
  * Returns the record for `--json`, without code and secret values. `cron` is the first schedule.
  */
-export function shown({ code: _, bundle: __, secrets, ...record }: FunctionRecord): object {
+export function shown(whole: FunctionRecord): object {
+  const { code: _, bundle: __, isPublic: ___, secrets, ...record } = whole
   const crons = record.crons.map(({ text }) => text)
   return {
     ...record,
+    isPrivate: isPrivate(whole),
     engine: engineOf(record),
     cron: crons[0] ?? null,
     crons,

@@ -42,6 +42,11 @@ export interface DeployOptions extends AppChangeOptions {
   readonly port?: number | null | undefined
   /** The host names that lead to it. */
   readonly hosts?: readonly string[] | undefined
+  /**
+   * With true, anyone who reaches a member can call the app. With false it becomes private, and
+   * loses its port and host names. A new app is private unless it has one of those.
+   */
+  readonly public?: boolean | undefined
   /** The schedules of its `scheduled` handler. */
   readonly crons?: readonly string[] | undefined
   /** The prefix of the keys whose changes the app gets. */
@@ -64,6 +69,8 @@ export interface AppInfo {
   readonly port: number | null
   /** The host names that lead to it. */
   readonly hosts: readonly string[]
+  /** Whether it answers only a member's loopback, users of `proxy`, and its domains. */
+  readonly isPrivate: boolean
   /** Its schedules. */
   readonly crons: readonly string[]
   /** The variables of `env` that are no secrets. */

@@ -20,7 +20,7 @@ import { checkName, hostNameIn } from '../build/names.ts'
 import { checkCron } from '../build/project/cron.ts'
 import { storedLogs } from '../host/logs.ts'
 import { type Access, accessOf } from '../serving/access.ts'
-import type { FunctionRecord } from '../store/record.ts'
+import { type FunctionRecord, isPrivate } from '../store/record.ts'
 import { functionNames, presentOf, unsignedWarning } from '../store/versions.ts'
 import type {
   AppChange,
@@ -68,6 +68,7 @@ const DEPLOY: Rules<DeployOptions> = {
   kind: { ...oneOf('site', 'server'), tolerates: () => false },
   port: { wanted: 'an integer from 1 to 65535', fits: integer(1, 65_535) },
   hosts: STRINGS,
+  public: BOOLEAN,
   crons: STRINGS,
   watch: STRING,
   keepRunning: BOOLEAN,
@@ -287,6 +288,7 @@ function infoOf(record: FunctionRecord): AppInfo {
     version,
     port,
     hosts,
+    isPrivate: isPrivate(record),
     crons,
     settings,
     secrets,
@@ -308,6 +310,7 @@ async function choicesOf(options: DeployOptions): Promise<Choices> {
   return {
     ...(options.crons !== undefined && { crons }),
     ...(options.hosts !== undefined && { hosts: [...new Set(hosts)] }),
+    ...(typeof options.public === 'boolean' && { isPublic: options.public }),
     ...(port !== undefined && { port }),
     ...(watch !== undefined && { watch }),
     ...(shareWith !== undefined && { shareWith }),

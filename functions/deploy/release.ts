@@ -10,7 +10,7 @@ import { haveSameClasses } from '../build/project/classes.ts'
 import type { Project } from '../build/project/project.ts'
 import { exportsOf } from '../host/function-process.ts'
 import type { Access } from '../serving/access.ts'
-import { type Bindings, type FunctionRecord, isBinding } from '../store/record.ts'
+import { type Bindings, type FunctionRecord, isBinding, isPrivate } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 import { bytesOf, type Uploaded } from '../store/uploads.ts'
 import { addVersion, presentOf } from '../store/versions.ts'
@@ -22,6 +22,7 @@ import { checkAddressesAreFree } from './addresses.ts'
 import { namingWarnings, sharingWarnings } from './database-ids.ts'
 import { withKeepers } from './keepers.ts'
 import { deletedClasses } from './losses.ts'
+import { exposureOf, lostAddresses, requirePrivacyKept } from './privacy.ts'
 import { checkConsumers, checkStillKept, counterpartIn, othersOf } from './shared-data.ts'
 
 /**
@@ -31,7 +32,7 @@ import { checkConsumers, checkStillKept, counterpartIn, othersOf } from './share
 export type Choices = Partial<
   Pick<
     FunctionRecord,
-    'crons' | 'watch' | 'retries' | 'port' | 'hosts' | 'settings' | 'keepsRunning'
+    'crons' | 'watch' | 'retries' | 'port' | 'hosts' | 'isPublic' | 'settings' | 'keepsRunning'
   >
 > & {
   /** The function whose databases and buckets it uses, or null for its own. */
@@ -118,7 +119,6 @@ export async function checkRelease(
   const { name, config, stored } = project
   const choices = {
     ...(config?.crons && { crons: config.crons }),
-    ...(config?.hosts && { hosts: config.hosts }),
     ...flags,
   }
   const sharing = new Set<string>()
@@ -131,10 +131,12 @@ export async function checkRelease(
     checkConsumers({ name, bindings }, others)
     checkStillKept(present, bindings, others)
     const { codeOf: _, ...rest } = present
-    return { ...rest, ...stored, ...choices, bindings, stopped: undefined }
+    const exposure = exposureOf(present, flags, config?.hosts)
+    return { ...rest, ...stored, ...choices, ...exposure, bindings, stopped: undefined }
   }
   const before = await presentOf(access, name)
   const draft = await next(before)
+  await requirePrivacyKept(access, before, draft)
   await checkAddressesAreFree(access, draft)
   checkVariables(project, draft)
   const notes = [
@@ -143,6 +145,10 @@ export async function checkRelease(
         ? missingStringText(binding, name)
         : [],
     ),
+    ...(flags.isPublic === false ? lostAddresses(before, draft) : []),
+    ...(isPrivate(draft) && config?.hosts?.length && flags.hosts === undefined
+      ? [`The wrangler file's routes to ${config.hosts.join(', ')} need a deploy with --public.`]
+      : []),
     ...(await tryOut(project, draft, choices)),
   ]
   const hasNewStores = keptStores(stored.bindings.workerd).some(

@@ -59,7 +59,7 @@ export function outcomeOf(
   record: FunctionRecord,
   all: readonly Presence[],
 ): HostOutcome | null {
-  const { node, url, functions } = host
+  const { node, functions } = host
   const outcome = (urls: readonly string[], reason: string): HostOutcome => ({
     node,
     state: reason ? 'failed' : 'serving',
@@ -74,7 +74,7 @@ export function outcomeOf(
       (problem) => !(isShared && problem.startsWith(`port ${record.port} is in use`)),
     )
     return outcome(
-      isPlainModule(record) ? [`${url}/fn/${record.name}/`] : status.urls,
+      isPlainModule(record) ? status.urls.filter((url) => url.includes('/fn/')) : status.urls,
       problems.join('; '),
     )
   }

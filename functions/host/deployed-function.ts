@@ -22,7 +22,13 @@ import { redactorOf } from '../serving/redaction.ts'
 import type { Running, RunningEvents } from '../serving/running.ts'
 import { loadBlob } from '../store/blobs.ts'
 import { lastStarted, noteStarted } from '../store/last-started.ts'
-import { engineOf, type FunctionRecord, isKeptRunning, stoppedText } from '../store/record.ts'
+import {
+  engineOf,
+  type FunctionRecord,
+  isKeptRunning,
+  isPrivate,
+  stoppedText,
+} from '../store/record.ts'
 import { packedSourceOf, type Source, unpackSource } from '../store/source.ts'
 import { isServer, isStateful } from '../store/workerd-bindings.ts'
 import { LEASE_ENDED, type WorkerdEngine } from '../workerd/engine.ts'
@@ -192,6 +198,11 @@ export class DeployedFunction {
   /** The record whose port and host names apply: the served version's, or else the newest. */
   get record(): FunctionRecord {
     return (this.#served ?? this.#newest).record
+  }
+
+  /** A new version makes the app private at once, but public only when it is served. */
+  get isPrivate(): boolean {
+    return isPrivate(this.record) || isPrivate(this.#newest.record)
   }
 
   get version(): number | null {

@@ -182,14 +182,18 @@ export class FunctionHost {
 
   #report(entrance: Entrance): HostReport {
     for (const one of this.#functions.values()) one.judge()
-    const functions = Array.from(this.#functions, ([name, { meter, restarts, record }]) => ({
-      name,
-      restarts,
-      work: meter.work,
-      urls: pageUrls(record, this.#router.addressesOf(name).urls)
-        .filter((url) => url.length <= REPORTED_URL_CHARS_MAX)
-        .filter((_, at, all) => at === 0 || at === all.length - 1),
-    }))
+    const functions = Array.from(
+      this.#functions,
+      ([name, { meter, restarts, record, isPrivate }]) => ({
+        name,
+        isPrivate,
+        restarts,
+        work: meter.work,
+        urls: pageUrls(record, this.#router.addressesOf(name).urls)
+          .filter((url) => url.length <= REPORTED_URL_CHARS_MAX)
+          .filter((_, at, all) => at === 0 || at === all.length - 1),
+      }),
+    )
     const crowdedBy = this.#router.takeCrowding()
     return {
       ...(crowdedBy && { crowdedBy }),

@@ -13,6 +13,8 @@ export interface Presence {
   readonly url: string
   /** Whether the host can run functions on workerd. */
   readonly hasWorkerd: boolean
+  /** Whether the host knows private apps. `announce` sets it, and 0.7.0 does not. */
+  readonly keepsPrivate?: true
   /** The status of each function, by name. */
   readonly functions: Readonly<Record<string, FunctionStatus>>
 }
@@ -42,7 +44,11 @@ export const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
   const key = `${HOSTS_PREFIX}${presence.node}`
   // Without `readsAssetFiles`, a command of 0.7.0 would store all assets among the keys.
-  const value = encrypt({ ...presence, readsAssetFiles: true }, key, access.adminToken)
+  const value = encrypt(
+    { ...presence, readsAssetFiles: true, keepsPrivate: true },
+    key,
+    access.adminToken,
+  )
   return (await access.client.put(key, value, { lease })).revision
 }
 

@@ -1,17 +1,19 @@
 /**
  * Routes the requests of the host (`raft-p2p serve`) to functions: by a function's own, dedicated
- * port, or on the port that all functions share, by host name or by the path `/fn/NAME/`.
+ * port, or on the port that all functions share, by host name or by the path `/fn/NAME/`. For a
+ * caller that is not local, a private function does not exist.
  */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
-import { inNetworks, isLoopback, isWildcard, urlOf } from '../../discovery/addresses.ts'
+import { inNetworks, isLoopback, isWildcard, LOOPBACK, urlOf } from '../../discovery/addresses.ts'
+import { whyNotLocal } from '../../node/gateway/access/access.ts'
 import { hostNameOf } from '../../objects/s3/host-style.ts'
 import { needsCallGrant } from '../../protocol/access-setting.ts'
 import { domainMark } from '../../protocol/host-ports.ts'
-import { ANY_APP, FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
+import { ANY_APP, FOREIGN_PAGE, isFromForeignPage, USUAL_S3_PORTS } from '../../protocol/proxy.ts'
 import { Admission } from '../admission.ts'
 import { VISITORS } from '../caller.ts'
 import { HttpServer, refuseOn } from '../http-server.ts'
@@ -45,6 +47,8 @@ export interface RouterParts {
  * that might lose bytes, so requests are proxied.
  */
 const MOVES_SOCKETS = !('Deno' in globalThis || 'Bun' in globalThis)
+
+const NOT_FOUND = 'there is no function at this path, or it is private'
 
 export class Router {
   readonly #parts: RouterParts
@@ -168,10 +172,12 @@ export class Router {
       else urls.push(isPort ? `${this.#urlOf(address)}/` : `http://${address}:${this.#port}/`)
     }
     const local = `${name}.localhost`
-    if ((isLoopback(this.#host) || isWildcard(this.#host)) && !this.#owners.has(local)) {
-      urls.push(`http://${local}:${this.#port}/`)
-    }
-    return { urls: [...urls, `${this.#urlOf(this.#port)}/fn/${name}/`], problems }
+    const hasLoopback = isLoopback(this.#host) || isWildcard(this.#host)
+    if (hasLoopback && !this.#owners.has(local)) urls.push(`http://${local}:${this.#port}/`)
+    const isPrivate = this.#parts.functions.get(name)?.isPrivate
+    if (isPrivate && !hasLoopback) return { urls: [], problems }
+    const host = isPrivate && isWildcard(this.#host) ? LOOPBACK : this.#shownHost
+    return { urls: [...urls, `${urlOf({ host, port: this.#port }, 'http')}/fn/${name}/`], problems }
   }
 
   /**
@@ -193,20 +199,25 @@ export class Router {
   }
 
   #handOverFor(port: number): ((socket: Socket) => void) | null {
-    const running = this.#parts.functions.get(this.#owners.get(port) ?? '')?.running
-    return running?.take && MOVES_SOCKETS ? running.take.bind(running) : null
+    const { running, isPrivate } = this.#parts.functions.get(this.#owners.get(port) ?? '') ?? {}
+    // The process would not check the caller.
+    return running?.take && MOVES_SOCKETS && !isPrivate ? running.take.bind(running) : null
   }
 
-  #functionOf({ socket, headers, url = '' }: IncomingMessage): DeployedFunction | undefined {
+  #functionOf(incoming: IncomingMessage): DeployedFunction | undefined {
+    const { socket, headers, url = '' } = incoming
     const { functions } = this.#parts
     const visitor = VISITORS.get(socket)
     if (visitor !== undefined && visitor.name !== ANY_APP) return functions.get(visitor.name)
+    const find = (name = ''): DeployedFunction | undefined => {
+      const found = functions.get(name)
+      return found?.isPrivate && visitor === undefined && !isLocal(incoming) ? undefined : found
+    }
     const { localPort = 0 } = socket
-    if (visitor === undefined && localPort !== this.#port)
-      return functions.get(this.#owners.get(localPort) ?? '')
+    if (visitor === undefined && localPort !== this.#port) return find(this.#owners.get(localPort))
     const host = hostNameOf(headers.host ?? '')
     const name = this.#owners.get(host) ?? /^([^.]+)\.localhost$/.exec(host)?.[1]
-    return functions.get(name ?? '') ?? functions.get(/^\/fn\/([^/?]+)/.exec(url)?.[1] ?? '')
+    return find(name) ?? find(/^\/fn\/([^/?]+)/.exec(url)?.[1])
   }
 
   #request(incoming: IncomingMessage, outgoing: ServerResponse): void {
@@ -239,7 +250,7 @@ export class Router {
     if (!(await this.#parts.loaded()))
       return refused(503, 'this node does not know the functions yet')
     const found = this.#functionOf(incoming)
-    if (found === undefined) return refused(404, 'there is no function at this path')
+    if (found === undefined) return refused(404, NOT_FOUND)
     if (isMisdirected(incoming, found.record.hosts))
       return refused(421, 'Host must be the domain for which this connection was opened')
     if (proxy?.user !== undefined) {
@@ -257,6 +268,15 @@ export class Router {
       refused(error instanceof NoMajority ? 503 : 502, (error as Error).message)
     }
   }
+}
+
+/**
+ * Whether a program of this machine sends the request on its own behalf. A reverse proxy does not,
+ * and neither does a browser that shows a page of another site.
+ */
+function isLocal(incoming: IncomingMessage): boolean {
+  const { method, headers } = incoming
+  return whyNotLocal(incoming) === null && !isFromForeignPage(method, headers, USUAL_S3_PORTS)
 }
 
 /**

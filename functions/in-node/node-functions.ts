@@ -58,8 +58,9 @@ export class NodeFunctions implements Feature {
 
   report(): Pick<MemberReport, 'functions'> {
     const functions = this.host?.functions?.map(
-      ({ name, restarts, urls = [], work: { counts, sumMs, errors } }) => ({
+      ({ name, isPrivate = false, restarts, urls = [], work: { counts, sumMs, errors } }) => ({
         name,
+        isPrivate,
         restarts,
         errors,
         urls,

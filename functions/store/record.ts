@@ -124,6 +124,11 @@ export interface FunctionRecord {
   readonly port: number | null
   /** Host names, in lower case, whose requests to the shared port are the function's. */
   readonly hosts: readonly string[]
+  /**
+   * The owner's choice, which is false for a new app. A record without the field is public. Read it
+   * with `isPrivate`.
+   */
+  readonly isPublic?: boolean | undefined
   /** The prefix of the keys whose changes go to the `changed` handler, or null. */
   readonly watch: string | null
   /** How often a failed `scheduled` or `changed` runs again. */
@@ -177,9 +182,22 @@ export type Kept = Required<Omit<FunctionRecord, OfVersion | OfCode>>
 
 /** Gives earlier code the present settings, so that it cannot bring back what was revoked. */
 export function withSettingsOf(present: FunctionRecord, earlier: FunctionRecord): FunctionRecord {
-  const { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning } = present
-  const kept: Kept = { settings, secrets, port, hosts, allowed, memoryMb, keepsRunning }
+  const { settings, secrets, port, hosts, isPublic, allowed, memoryMb, keepsRunning } = present
+  const kept: Kept = { settings, secrets, port, hosts, isPublic, allowed, memoryMb, keepsRunning }
   return { ...earlier, ...kept }
+}
+
+/** The fields that decide who can call an app. */
+export type Exposure = Pick<FunctionRecord, 'isPublic' | 'port' | 'hosts'>
+
+export const PRIVATE: Exposure = { isPublic: false, port: null, hosts: [] }
+
+/**
+ * Whether the hosts' ports serve the app only to local callers. The visitors of its domains, and
+ * the users of `proxy`, come through the node, and reach it either way.
+ */
+export function isPrivate({ isPublic = true, port, hosts }: Exposure): boolean {
+  return !isPublic && port === null && hosts.length === 0
 }
 
 /** Whether it starts without a request, and is never stopped as idle. A server may have timers. */

@@ -12,6 +12,7 @@ import type { Held } from '../../client/coordination/locks.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import type { Step } from '../../protocol/kv/transaction.ts'
+import { requirePrivacyKept } from '../deploy/privacy.ts'
 import { type Access, confirmAccess, earlierTokensOf } from '../serving/access.ts'
 import type { Upload } from './blob-files.ts'
 import type { BlobId } from './blobs.ts'
@@ -26,6 +27,7 @@ import {
   nameIn,
   openRecord,
   openWithAny,
+  PRIVATE,
   replacedBy,
   sealRecord,
   stoppedText,
@@ -52,8 +54,7 @@ const UNDEPLOYED = {
   bundle: null,
   bindings: NO_BINDINGS,
   crons: [],
-  port: null,
-  hosts: [],
+  ...PRIVATE,
   watch: null,
   settings: {},
   secrets: {},
@@ -82,8 +83,10 @@ export function exclusively<T>(
 export async function presentOf(access: Access, name: string): Promise<FunctionRecord> {
   for (const key of [keyOf(name), keyOfPending(name)]) {
     const { record, retired } = (await storedAt(access, name, key)) ?? {}
-    if (record) return record
-    if (retired) return { ...retired, version: 0, codeOf: 0, code: '', bundle: null }
+    // An app that has only settings so far is new, whichever release has stored them.
+    const ofNewApp = key === keyOfPending(name) && PRIVATE
+    if (record) return { ...record, ...ofNewApp }
+    if (retired) return { ...retired, ...ofNewApp, version: 0, codeOf: 0, code: '', bundle: null }
   }
   return { ...UNDEPLOYED, name }
 }
@@ -157,6 +160,7 @@ export async function writeVersion(
       await whileHeld(access, held, [['put', keyOfPending(name), pending]])
       return { ...record, version: 0 }
     }
+    await requirePrivacyKept(access, present, record)
     // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a
     // secret that was replaced.
     const bare = sealRecord(

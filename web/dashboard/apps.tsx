@@ -1,6 +1,7 @@
 /** The running apps, each with its links, its load and its actions. */
 
 import { signal } from '@preact/signals'
+import { isPublicApp } from '../../diagnosis/apps.ts'
 import { domainUrl } from '../../diagnosis/domains.ts'
 import { PROXY_PORTS } from '../../protocol/proxy.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
@@ -10,7 +11,7 @@ import { useReading } from './hooks.ts'
 import type { LiveCluster } from './live-cluster.ts'
 
 const LINKS_MAX = 3
-const LOAD_HEADS = ['Machines', 'Requests', 'Errors', 'Mean latency', 'Restarts']
+const LOAD_HEADS = ['Access', 'Machines', 'Requests', 'Errors', 'Mean latency', 'Restarts']
 
 interface Listing {
   readonly apps: readonly { readonly name: string; readonly urls: readonly string[] }[]
@@ -38,6 +39,7 @@ export function Apps({ cluster, status }: { cluster: LiveCluster; status: NodeSt
       ['requests', 'errors', 'sumMs', 'restarts'] as const
     ).map((field) => own.reduce((sum, one) => sum + one[field], 0))
     const load = [
+      isPublicApp(status, name) ? 'public' : 'private',
       own.length,
       numberText(requests),
       numberText(errors),

@@ -83,6 +83,7 @@ const isBehind = objectOf<MemberBehind>({
 })
 const isFunctionLoad = objectOf<FunctionLoad>({
   name: text(64),
+  isPrivate: optional(flag),
   requests: amount,
   errors: amount,
   sumMs: amount,

@@ -19,7 +19,7 @@ import { type AppNode, projectOf, startApps } from './workerd/app-cluster.ts'
 
 const onLinux = process.platform === 'linux' ? test : test.skip
 const APP = "export default { fetch: () => Response.json('here') }"
-const NOT_FOUND = [404, 'there is no function at this path\n']
+const NOT_FOUND = [404, 'there is no function at this path, or it is private\n']
 
 test.after.each(cleanUp)
 

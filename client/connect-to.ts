@@ -129,12 +129,19 @@ export function linkTokenFor(
 /**
  * Like `connectTo` with a token, but returns without waiting for a node. The first call waits
  * instead. It loads no native code, so the caller must check that the addresses are safe.
+ * `wrap` may replace the WebSocket class.
  */
 export function openClient(
   urls: readonly string[],
   { token, tls }: { readonly token: string; readonly tls: TlsTrust },
+  wrap = (WebSocket: WebSocketConstructor): WebSocketConstructor => WebSocket,
 ): Client {
-  return new Client(urls, { ...defaults(), token, clearText: true, WebSocket: webSocketWith(tls) })
+  return new Client(urls, {
+    ...defaults(),
+    token,
+    clearText: true,
+    WebSocket: wrap(webSocketWith(tls)),
+  })
 }
 
 /** Returns the WebSocket class of a client without the topic. */

@@ -13,6 +13,7 @@ import { httpHandlers } from './built-in/http.ts'
 import { type Exports, linked } from './built-in/load.ts'
 import { logError } from './built-in/log-error.ts'
 import { guardNetwork } from './built-in/network-guards.ts'
+import { guardOutbound } from './built-in/outbound-guard.ts'
 import { connect } from './built-in/sockets.ts'
 import { mapStacks, reasonOf } from './built-in/stacks.ts'
 import { failToStart, type Handlers, linkToHost, serve } from './host-link.ts'
@@ -28,6 +29,7 @@ linkToHost()
 
 async function load(start: StartMessage): Promise<Handlers> {
   mapStacks(start.sourceMap)
+  if (!('Bun' in globalThis)) await guardOutbound(start)
   if (start.isDrill) guardNetwork(start.urls)
   installGlobals(start.bindings)
   confine()

@@ -4,10 +4,12 @@
  */
 import type { TlsTrust } from '../client/node.ts'
 import type { Work } from '../protocol/host-ports.ts'
+import type { Outbound } from './outbound.ts'
 import type { FunctionRecord } from './store/record.ts'
 import type { Source } from './store/source.ts'
 
-export type Runnable = Source & Pick<FunctionRecord, 'name' | 'bindings' | 'settings' | 'secrets'>
+export type Runnable = Source &
+  Pick<FunctionRecord, 'name' | 'bindings' | 'settings' | 'secrets' | 'allowed'>
 
 export type StartMessage = Runnable & {
   readonly type: 'start'
@@ -15,6 +17,8 @@ export type StartMessage = Runnable & {
   readonly urls: readonly string[]
   readonly token: string
   readonly tls: TlsTrust
+  /** The host determines it, because a confined process cannot list the machine's addresses. */
+  readonly outbound: Outbound
   /** In a drill (a test restore of a backup), the function can connect only to the cluster. */
   readonly isDrill?: boolean
   /** Networks, such as `10.0.0.0/8`, whose `X-Forwarded-` headers are trusted. */

@@ -10,6 +10,7 @@ import { withGrantAdvice } from '../bindings/refusals.ts'
 import type { StartMessage } from '../messages.ts'
 import { secretValue } from '../store/secret-value.ts'
 import { type Method, OPTIONS_AT } from '../workerd/bindings/call-messages.ts'
+import { unguarded } from './outbound-guard.ts'
 import { warnOnce } from './warn-once.ts'
 
 /**
@@ -30,7 +31,7 @@ export async function envOf(start: StartMessage): Promise<Bound> {
 }
 
 function clientOf({ name, urls, token, tls }: StartMessage): Client {
-  const db = openClient(urls, { token, tls })
+  const db = openClient(urls, { token, tls }, unguarded)
   const increment = db.increment.bind(db)
   // `increment` resolves with an object. Let that object coerce to its `value` field in a string or
   // an arithmetic expression.

@@ -10,11 +10,11 @@ import { WorkerRequest, type WorkerRequestInit } from './request.ts'
 import { WorkerResponse } from './response.ts'
 import { couple, MESSAGE_BYTES_MAX, WebSocketPair } from './web-socket.ts'
 
-let nativeFetch = globalThis.fetch
+let nativeFetch: (url: string, init: RequestInit) => Promise<Response> = globalThis.fetch
 
-/** Makes each further `fetch` fail. The native one of Deno and Bun bypasses `node:net`. */
-export function refuseFetches(failure: () => Error): void {
-  nativeFetch = () => Promise.reject(failure())
+/** Lets a guard replace the native `fetch`, which on Deno and Bun bypasses `node:net`. */
+export function fetchWith(replacement: typeof nativeFetch): void {
+  nativeFetch = replacement
 }
 
 /**

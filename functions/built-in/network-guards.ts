@@ -7,7 +7,8 @@ import dgram from 'node:dgram'
 import { syncBuiltinESMExports } from 'node:module'
 import net, { Socket } from 'node:net'
 import tls from 'node:tls'
-import { refuseFetches } from './fetch.ts'
+import { fetchWith } from './fetch.ts'
+import { refuseConnection } from './outbound-guard.ts'
 
 const REASON = 'a function in a drill has no network'
 
@@ -36,12 +37,9 @@ export function guardNetwork(urls: readonly string[]): void {
   }
   const { connect } = Socket.prototype
   Socket.prototype.connect = function (this: Socket, ...args: unknown[]): Socket {
-    if (isNode(args)) return Reflect.apply(connect, this, args)
-    process.nextTick(() => this.destroy(denial()))
-    // Writes then wait for the error, as they do for a refused connection.
-    return Object.assign(this, { connecting: true })
+    return isNode(args) ? Reflect.apply(connect, this, args) : refuseConnection(this, denial())
   }
-  refuseFetches(denial)
+  fetchWith(() => Promise.reject(denial()))
   Object.assign(dgram.Socket.prototype, { send: deny, connect: deny })
   if ('Deno' in globalThis || 'Bun' in globalThis)
     guardNative(isNode, (url) => nodes.has(addressOf(url)))

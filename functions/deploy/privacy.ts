@@ -57,7 +57,7 @@ export function exposureText(record: FunctionRecord, domains: readonly string[])
 }
 
 /** Names the addresses that an app has lost by becoming private. */
-export function lostAddresses(before: FunctionRecord, after: FunctionRecord): string[] {
+export function lostAddresses(before: Exposure, after: Exposure): string[] {
   const lost = [
     ...(before.port === null ? [] : [`the port ${before.port}`]),
     ...before.hosts.map((host) => `the host name ${host}`),

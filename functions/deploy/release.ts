@@ -223,9 +223,10 @@ async function tryOut(
  * module. The hosts still report a version that does not start.
  */
 async function handlersOf(source: Source, draft: Planned): Promise<readonly string[] | null> {
-  const { name, bindings, settings, secrets } = draft
+  const { name, bindings, settings, secrets, allowed } = draft
   if (bindings.workerd === undefined) {
-    return 'Bun' in globalThis ? null : exportsOf({ ...source, name, bindings, settings, secrets })
+    const runnable = { ...source, name, bindings, settings, secrets, allowed }
+    return 'Bun' in globalThis ? null : exportsOf(runnable)
   }
   const binary = findWorkerd()
   return binary instanceof Error ? null : handlersOnWorkerd(binary, draft, source)

@@ -526,11 +526,11 @@ export class DeployedFunction {
       })
       return process
     }
-    const { name, bindings, settings, secrets } = record
+    const { name, bindings, settings, secrets, allowed } = record
     const token = this.#token
     const start = { ...source, name, bindings, settings, secrets, urls, token, tls, trustedProxies }
     return new FunctionProcess({
-      start: { ...start, isDrill: this.#parts.isDrill },
+      start: { ...start, allowed, isDrill: this.#parts.isDrill },
       unconfined,
       adopt,
       memoryMb: record.memoryMb,

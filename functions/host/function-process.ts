@@ -20,6 +20,7 @@ import type {
   StartMessage,
   ToFunction,
 } from '../messages.ts'
+import { allowedAddresses, deniedNetworks } from '../outbound.ts'
 import type { RequestMeter } from '../request-meter.ts'
 import { cutWorkLine } from '../serving/cut-work.ts'
 import { Forwarder } from '../serving/forward.ts'
@@ -30,7 +31,7 @@ import { Watchdog } from '../serving/watchdog.ts'
 import { NO_BINDINGS } from '../store/record.ts'
 
 export interface FunctionProcessParts extends RunningEvents {
-  readonly start: Omit<StartMessage, 'type' | 'peerKey'>
+  readonly start: Omit<StartMessage, 'type' | 'peerKey' | 'outbound'>
   readonly unconfined: boolean
   readonly memoryMb?: number | undefined
   /** Gets the requests that the process has served directly. */
@@ -99,7 +100,8 @@ export class FunctionProcess implements Running {
     void this.ended.then(() => {
       for (const socket of this.#offered.values()) socket.destroy()
     })
-    this.#tell({ ...start, type: 'start', peerKey: this.#peerKey })
+    const outbound = { denied: deniedNetworks(), allowed: allowedAddresses(start) }
+    this.#tell({ ...start, type: 'start', outbound, peerKey: this.#peerKey })
   }
 
   request(incoming: IncomingMessage, outgoing: ServerResponse): void {

@@ -136,7 +136,7 @@ export interface FunctionRecord {
   readonly settings: Variables
   /** Encrypted in the store. */
   readonly secrets: Variables
-  /** The `HOST:PORT` on its own machine that it may reach on workerd. */
+  /** The `HOST:PORT` on its own machine that it may reach. */
   readonly allowed?: readonly string[] | undefined
   readonly memoryMb?: number | undefined
   /** The owner's choice, if there is one. See `isKeptRunning`. */

@@ -1,8 +1,7 @@
-/** The addresses that a function's configuration denies. Nothing here opens a connection. */
-import { BlockList, isIPv6 } from 'node:net'
+/** The addresses that a function may not connect to. Nothing here opens a connection. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { outboundNetwork, ownAddresses } from '../../../../functions/workerd/config/network.ts'
+import { deniedNetworks, ownAddresses, reachOf } from '../../../functions/outbound.ts'
 
 const PROC: Record<string, string> = {
   '/proc/net/fib_trie': `Local:
@@ -19,13 +18,9 @@ const PROC: Record<string, string> = {
 }
 
 function deniedOf(addresses: string[]): string[] {
-  const familyOf = (address: string) => (isIPv6(address) ? 'ipv6' : 'ipv4')
-  const denied = new BlockList()
-  for (const rule of outboundNetwork(ownAddresses((path) => PROC[path] ?? '')).deny as string[]) {
-    const [network = '', bits] = rule.split('/')
-    if (bits !== undefined) denied.addSubnet(network, Number(bits), familyOf(network))
-  }
-  return addresses.filter((address) => denied.check(address, familyOf(address)))
+  const denied = deniedNetworks(ownAddresses((path) => PROC[path] ?? ''))
+  const mayReach = reachOf({ denied, allowed: [] })
+  return addresses.filter((address) => !mayReach(address, 80))
 }
 
 test('metadata services are denied over IPv6 too', () => {
@@ -35,6 +30,8 @@ test('metadata services are denied over IPv6 too', () => {
     'fd00:ec2::254',
     'fd20:ce::254',
     'fe80::a9fe:a9fe',
+    'fe80::a9fe:a9fe%eth0',
+    '::ffff:a9fe:a9fe',
   ]
   assert.equal(deniedOf([...all, 'fd12:3456::1']), all)
 })

@@ -24,7 +24,7 @@ services:
       - "127.0.0.1:7700-7709:7700"
       # S3. A request needs the keys of a user: `docker compose exec node raft-p2p bucket access` makes them.
       - "127.0.0.1:7780-7789:7780"
-      # Deployed functions, without authentication. docs/guide/docker.md shows how to deploy one.
+      # The apps that were deployed with --public, without authentication. docs/guide/docker.md shows how to deploy one.
       - "127.0.0.1:7790-7799:7790"
     volumes:
       - data:/data

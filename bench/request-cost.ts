@@ -72,6 +72,7 @@ try {
       projectOf(engine, 'export default { fetch: () => new Response() }', { assets }, files),
       '--engine',
       engine,
+      '--public',
     )
 
   const treeOf = (pid: number): number[] => [pid, ...childrenOf(pid).flatMap(treeOf)]

@@ -144,7 +144,10 @@ function askApp(container: string, path: string): Promise<unknown> {
 
 /** The lines of docs/guide/docker.md that deploy a folder of the host. */
 function deployApp(): void {
-  for (const command of [['deploy'], ['d1', 'migrate']]) {
+  for (const command of [
+    ['deploy', '--public'],
+    ['d1', 'migrate'],
+  ]) {
     const container = ['compose', 'run', '--rm', '-v', `${APP}:/project`, 'node']
     docker(...container, ...command, '/project', '--connect', 'ws://node:7700')
   }

@@ -42,6 +42,12 @@ async function checkVolume(app: AppNode, listing: Listing): Promise<void> {
 
 async function checkServed(app: AppNode): Promise<void> {
   await checkBucket(app, FILES, [])
+  // The app reads a key outside its prefix, so it needs the grant that the upgrade step names.
+  await eventually('its refusal', async () => {
+    await app.send('', 'hello')
+    return /"own\/key".*user grant fn_hello/.test(app.log)
+  })
+  await app.raft('user', 'grant', 'fn_hello', '--read', 'own/')
   assert.equal(await app.until('', undefined, 'hello'), ['sesame', 'value'])
   await eventually('the site', async () => `${(await app.asset('site', '')).body}` === PAGE)
   await checkVolume(app, atEnd)

@@ -47,7 +47,7 @@ async function run(...args: string[]): Promise<string> {
 async function deploy(code: string, ...flags: string[]): Promise<string> {
   const file = join(folder, 'function.js')
   writeFileSync(file, code)
-  return (await run('deploy', 'hello', file, ...flags)).replace(/\n {2}http:.*/g, '')
+  return (await run('deploy', 'hello', file, ...flags)).replace(/\n( {2}http|private):.*/g, '')
 }
 
 async function answerOf(host: string, path = ''): Promise<string> {
@@ -80,9 +80,9 @@ functions.before(async () => {
 step('every machine serves it, with the keys of the cluster', async () => {
   const code = `export default {
     async fetch(request, env) {
-      if (request.method === 'PUT') await env.kv.put('greeting', await request.text())
+      if (request.method === 'PUT') await env.kv.put('apps/hello/greeting', await request.text())
       const headers = [['set-cookie', 'a=1'], ['set-cookie', 'b=2']]
-      return new Response(await env.kv.get('greeting'), { status: 201, headers })
+      return new Response(await env.kv.get('apps/hello/greeting'), { status: 201, headers })
     },
   }`
   assert.is(await deploy(code), 'deployed hello, version 1')
@@ -118,7 +118,7 @@ step('a secret reaches the function, and no reader; logs come from all machines'
   await deploy(`export default {
     async fetch({ url }, env) {
       console.log('asked for', url.split('/').pop(), 'with', env.PASSWORD)
-      await env.kv.put('asked', 'yes')
+      await env.kv.put('apps/hello/asked', 'yes')
       return new Response(env.COLOUR + ' ' + env.PASSWORD)
     },
   }`)
@@ -213,12 +213,13 @@ functions('what is no module, or no time, is refused', async () => {
 
 step('each tick and each change runs on one machine, while leaders are killed', async () => {
   const code = `export default {
-    async scheduled({ at }, { kv }) { await kv.append('ticks', at + ' ') },
-    async changed({ key, value }, { kv }) { await kv.append('changes', key + '=' + value + ' ') },
+    async scheduled({ at }, { kv }) { await kv.append('apps/hello/ticks', at + ' ') },
+    async changed({ key, value }, { kv }) { await kv.append('apps/hello/changes', key + '=' + value + ' ') },
   }`
   assert.match(await deploy(code), '"changed" does not run until you deploy with --watch')
   await deploy(code, '--cron', '* * * * * *', '--watch', 'setting/')
-  const ticks = async () => (await raft(['get', 'ticks'], { env })).stdout.trim().split(' ')
+  const ticks = async () =>
+    (await raft(['get', 'apps/hello/ticks'], { env })).stdout.trim().split(' ')
   await eventually('the first ticks', async () => (await ticks()).length > 2)
   const place = await run('get', 'functions/hello/place')
   await run('put', 'setting/a', '1')
@@ -231,7 +232,10 @@ step('each tick and each change runs on one machine, while leaders are killed', 
   const all = await ticks()
   assert.is(new Set(all).size, all.length, 'no tick ran twice')
   const changes = 'setting/a=1 setting/b=2'
-  await eventually('both changes, once', async () => (await run('get', 'changes')) === changes)
+  await eventually(
+    'both changes, once',
+    async () => (await run('get', 'apps/hello/changes')) === changes,
+  )
 })
 
 step('a node that was killed answers again, and the others answer all the time', async () => {

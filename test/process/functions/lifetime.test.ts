@@ -23,8 +23,8 @@ const agent = new Agent({ keepAlive: true })
 
 /** What waits in it ends when the key `go` is there. */
 const version = (name: string): string => `const born = crypto.randomUUID()
-const go = async ({ kv }) => { while (!(await kv.get('go').catch(() => {}))) await new Promise((r) => setTimeout(r, 200)) }
-const note = ({ kv }, what) => kv.append('notes', '${name} ' + what + ';')
+const go = async ({ kv }) => { while (!(await kv.get('apps/app/go').catch(() => {}))) await new Promise((r) => setTimeout(r, 200)) }
+const note = ({ kv }, what) => kv.append('apps/app/notes', '${name} ' + what + ';')
 export default {
   async fetch(request, env, ctx) {
     switch (request.url.split('/').pop()) {
@@ -50,7 +50,7 @@ export default {
     await note(env, key)
     if (key.endsWith('slow')) await go(env).then(() => note(env, 'done'))
   },
-  scheduled: ({ cron, scheduledTime }, { kv }) => kv.put('ticks/' + cron, '' + scheduledTime),
+  scheduled: ({ cron, scheduledTime }, { kv }) => kv.put('apps/timed/ticks/' + cron, '' + scheduledTime),
 }`
 
 function urls(path = ''): [own: string, shared: string] {
@@ -87,7 +87,7 @@ async function noted(wanted: string): Promise<void> {
   await eventually(
     () => `the notes "${wanted}", not "${notes}"\n${host.node.running.tail()}`,
     async () => {
-      notes = await host.access.client.get('notes')
+      notes = await host.access.client.get('apps/app/notes')
       return notes === wanted
     },
   )
@@ -101,7 +101,7 @@ lifetime.before(async () => {
 })
 
 lifetime.before.each(async () => {
-  for (const key of ['go', 'notes']) await host.access.client.delete(key)
+  for (const key of ['apps/app/go', 'apps/app/notes']) await host.access.client.delete(key)
 })
 
 lifetime.after(async () => {
@@ -150,7 +150,7 @@ lifetime('an old version finishes its streams, WebSockets and job, and then ends
   await client.put('jobs/next', '')
   for (const url of urls()) assert.is(await ask(url), 'new')
   await pause(Number(process.env.DRAIN_S ?? 0) * 1000)
-  await client.put('go', 'yes')
+  await client.put('apps/app/go', 'yes')
   for (const stream of streams) assert.is(await text(stream), 'old')
   await noted('old jobs/slow;old done;new jobs/next;')
   for (const socket of sockets) {
@@ -166,7 +166,7 @@ lifetime('waitUntil alone keeps an old version', async () => {
   await ask(urls('later')[0])
   await host.deploy('app', version('newer'), { port, watch: 'jobs/' })
   await stopped()
-  await host.access.client.put('go', 'yes')
+  await host.access.client.put('apps/app/go', 'yes')
   await noted('new later;')
 })
 
@@ -198,7 +198,10 @@ lifetime('requests on either port, changes and each schedule wake it', async () 
   }))
   await host.deploy('timed', version('timed'), { crons })
   for (const [second, { text: cron }] of crons.entries()) {
-    const tick = await eventually(cron, async () => (await client.get(`ticks/${cron}`)) ?? false)
+    const tick = await eventually(
+      cron,
+      async () => (await client.get(`apps/timed/ticks/${cron}`)) ?? false,
+    )
     assert.is((Number(tick) % 60_000) % 8000, second * 1000)
   }
   await client.delete('functions/timed')
@@ -229,7 +232,7 @@ if (process.platform === 'linux') {
     // Longer than a process may be silent.
     await pause(Number(process.env.PAUSE_S ?? 12) * 1000)
     for (const pid of pids) process.kill(pid, 'SIGCONT')
-    await host.access.client.put('go', 'yes')
+    await host.access.client.put('apps/app/go', 'yes')
     assert.is(await ask(urls('born')[1], false), born)
     assert.is(await text(stream), 'paused')
   })

@@ -273,7 +273,9 @@ ports("a function trusts the node's extra certificate authority, and no other", 
   ] as const) {
     const server = createTlsServer(keys, (_, response) => response.end('over TLS'))
     await once(server.listen(0, '127.0.0.1').unref(), 'listening')
-    const url = `url: https://127.0.0.1:${(server.address() as AddressInfo).port}/`
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+    await host.deploy('app', APP, { port: where.own, hosts: ['app.example'], allowed: [address] })
+    const url = `url: https://${address}/`
     await call(where.own).send('GET /fetch', url).until(wanted)
     server.close().closeAllConnections()
   }

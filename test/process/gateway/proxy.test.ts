@@ -30,7 +30,18 @@ let proxy: Awaited<ReturnType<typeof startProxy>>
 
 const roamer = async (name: string): Promise<string> =>
   (
-    await n1.raft('user', 'add', name, '--roaming', '--write', 'own/', '--write-bucket', 'photos')
+    await n1.raft(
+      'user',
+      'add',
+      name,
+      '--roaming',
+      '--write',
+      'own/',
+      '--write-bucket',
+      'photos',
+      '--call',
+      '*',
+    )
   ).trim()
 const as = (given: string): string[] => ['--connect', url, '--token', given]
 const bearing = (given: string) => ({ headers: { authorization: `Bearer ${given}` } })

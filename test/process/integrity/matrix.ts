@@ -111,8 +111,12 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
   const urls = await Promise.all(nodes.map((node) => node.url()))
   for (const node of nodes) await functionsUrl(node)
   const env = nodes[0]?.options.env ?? {}
-  const deployed = await raft(['deploy', 'bytes', fileWith('bytes.js', FUNCTION)], { env })
+  const deployed = await raft(['deploy', 'bytes', fileWith('bytes.js', FUNCTION), '--public'], {
+    env,
+  })
   assert.is(deployed.code, 0, deployed.stderr)
+  const granted = await raft(['user', 'grant', 'fn_bytes', '--write', ''], { env })
+  assert.is(granted.code, 0, granted.stderr)
   const domains = [
     ['localhost', '--s3', LOCAL_CERTIFICATE],
     [APP_DOMAIN, '--app=bytes', NAMED_CERTIFICATES[0]],

@@ -83,7 +83,8 @@ inLab('--peer by address and by name; S3 and apps are on IPv6 only where asked',
   await Promise.all([n1.ready(), n3.ready()])
   await paste(two, 'raft-p2p bucket create pics')
   assert.match(await paste(two, 'raft-p2p bucket access pics'), `http://[${PUBLIC}::2]:7780`)
-  assert.match(await paste(two, `raft-p2p deploy ${STATEFUL_APP}`), 'http://127.0.0.1:7790/fn/')
+  const deployed = await paste(two, `raft-p2p deploy ${STATEFUL_APP} --public`)
+  assert.match(deployed, 'http://127.0.0.1:7790/fn/')
   const near = await one.door(7790)
   await eventually(
     'the app',

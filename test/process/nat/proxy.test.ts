@@ -59,7 +59,16 @@ test.before(async () => {
   )
   const [first] = apps as [AppNode]
   await first.raft('bucket', 'create', 'photos')
-  const token = await first.raft('user', 'add', 'laptop', '--roaming', '--write-bucket', 'photos')
+  const token = await first.raft(
+    'user',
+    'add',
+    'laptop',
+    '--roaming',
+    '--write-bucket',
+    'photos',
+    '--call',
+    '*',
+  )
   await outputOf(
     raft('context', 'add', 'home', '--token', token.trim(), '--bootstrap', lab.bootstrap),
   )

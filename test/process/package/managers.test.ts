@@ -39,7 +39,7 @@ import { createRequire } from 'node:module'
 import { connect } from 'raft-p2p/client'
 const [url, topic] = process.argv.slice(2)
 const db = await connect(url, { topic })
-await db.put('greeting', 'hello')
+await db.put('apps/greet/greeting', 'hello')
 db.close()
 
 const manifest = createRequire(import.meta.url).resolve('raft-p2p/package.json')
@@ -49,7 +49,7 @@ const isPinned = Object.getPrototypeOf(await loadHyperDht()) === require('dht-rp
 console.log(isPinned && require('dht-rpc/package.json').version === require(manifest).dependencies['dht-rpc'])`
 
 const FUNCTION = `export default {
-  fetch: async (_, env) => new Response(await env.kv.get('greeting')),
+  fetch: async (_, env) => new Response(await env.kv.get('apps/greet/greeting')),
 }`
 
 /** At this date the bundle needs polyfills from the package's own dependencies. */

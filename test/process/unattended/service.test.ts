@@ -88,6 +88,7 @@ withSystemd("the user's programs and apps work, and the node has port 80", async
   })
   assert.is(await attic.run('user', 'node b.mjs'), 'kept 200\n')
   await attic.run('user', 'raft-p2p deploy app --engine built-in')
+  await attic.run('user', 'raft-p2p user grant fn_app --read a')
   assert.is((await http('http://127.0.0.1:7790', '/fn/app/')).text, 'kept')
   assert.match((await visit('http://any.test/')).text, 'no such domain')
 })

@@ -109,7 +109,7 @@ mounted("`proxy` serves it at NAME.localhost, with an app's checks", async () =>
   first.start()
   await first.says('is the primary')
   const token = /\S{40,}/.exec(
-    await command(first, 'user add laptop --roaming --read photos/'),
+    await command(first, 'user add laptop --roaming --read photos/ --call notes'),
   )?.[0]
   const url = (await first.node.url()).replace('http', 'ws')
   const { port } = new URL((await startProxy(['--connect', url, '--token', `${token}`])).apps)
@@ -127,7 +127,7 @@ mounted("`proxy` serves it at NAME.localhost, with an app's checks", async () =>
   assert.is((await answerOf(get('/headers', { origin: 'https://example.org' })))[0], 403)
   assert.not.match((await answerOf(get('/headers', { host: 'other.localhost' })))[1], 'x-forwarded')
 
-  await command(first, 'config set access=strict --yes')
+  await command(first, 'user revoke laptop --call notes')
   const statusOf = () =>
     answerOf(get('/headers')).then(
       ([status]) => status,

@@ -301,6 +301,9 @@ function apps(cluster: Installation): Feature[] {
     {
       name: 'a function with a secret',
       async setUp() {
+        // This is the upgrade step for apps that use keys outside their own prefix.
+        for (const user of ['fn_hello', 'fn_retried'])
+          await cluster.run(`user add ${user} --read shop/`)
         await cluster.run(['deploy', 'hello', moduleOf('first')])
         await cluster.run('functions secret hello SECRET', { input: 'sesame' })
       },

@@ -12,8 +12,9 @@ import { FunctionNode } from '../function-node.ts'
 const HANDLER = `export default {
   async fetch(request, env) {
     if (request.url.endsWith('/inner')) return new Response('it runs')
-    await env.lock('lock', async () => env.kv.put('key', await (await fetch(request.url + 'inner')).text()))
-    return new Response(await env.kv.get('key'))
+    const key = 'apps/' + request.url.split('/')[4] + '/key'
+    await env.lock(key, async () => env.kv.put(key, await (await fetch(request.url + 'inner')).text()))
+    return new Response(await env.kv.get(key))
   },
 }`
 const config = { ...APP, compatibility_date: '2025-01-01', compatibility_flags: ['nodejs_compat'] }
@@ -43,7 +44,10 @@ for (const runtime of ['node', 'deno', 'bun'] as const) {
   })
   for (const [name, code] of Object.entries(MODULES)) {
     globals(`process is ${name}`, async () => {
-      assert.equal((await host.deploy(name, code)).failed, null)
+      assert.equal(
+        (await host.deploy(name, code, { allowed: [new URL(host.url).host] })).failed,
+        null,
+      )
       const answer = await fetch(`${host.url}/fn/${name}/`)
       assert.is(await answer.text(), 'it runs', host.node.running.tail())
       assert.not.match(host.node.running.stderr, 'Uncaught', host.node.running.tail())

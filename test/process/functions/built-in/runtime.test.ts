@@ -94,7 +94,7 @@ export default class extends WorkerEntrypoint {
   scheduled(controller) {
     controller.noRetry()
     const { cron, scheduledTime, at } = controller
-    const put = () => this.env.kv.put('tick', JSON.stringify({ cron, scheduledTime, at }))
+    const put = () => this.env.kv.put('apps/app/tick', JSON.stringify({ cron, scheduledTime, at }))
     this.ctx.waitUntil(scheduler.wait(10).then(put).then(() => fail('after the tick')))
   }
 }`
@@ -204,7 +204,7 @@ runtime('a large bundle that throws while it loads says what and where', async (
 runtime('a tick has its time and cron, and lasts until its waitUntil has settled', async () => {
   const tick = await eventually(
     'a tick',
-    async () => (await host.access.client.get('tick')) ?? false,
+    async () => (await host.access.client.get('apps/app/tick')) ?? false,
   )
   const { cron, scheduledTime, at } = JSON.parse(tick)
   assert.equal([cron, scheduledTime % 3000, Date.parse(at)], ['*/3 * * * * *', 0, scheduledTime])
@@ -252,6 +252,7 @@ runtime("a socket starts TLS, and checks the server's name", async () => {
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     const headers = { to: `127.0.0.1:${(server.address() as AddressInfo).port}` }
+    await raft(['functions', 'allow', 'app', headers.to, '--data', host.data])
     answers.push((await caller().ask('tls', { headers })).body)
     server.close()
   }

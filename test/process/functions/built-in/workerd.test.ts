@@ -33,8 +33,7 @@ const EXCEPTIONS = {
   bun: ['FormData there and back', 'forms', 'a status text beyond Latin-1'],
 } satisfies Record<string, string[]>
 /**
- * These cases call an origin server on loopback, which a function on the workerd engine must not
- * reach.
+ * These cases call an origin server on loopback, which is allowed only on the built-in engine.
  */
 const CALLS_ORIGIN =
   /passed on$|^fetch |^WebSocket: opened|^a response with (one more header|another body)$|accepts gzip|followed otherwise|^cloudflare:sockets$|^proxy$/
@@ -115,7 +114,7 @@ async function deploy(name: string, engine: string): Promise<void> {
   }
   writeFileSync(join(folder, 'wrangler.jsonc'), JSON.stringify({ ...config, ...bindings }))
   if (name === 'wire') ownPort = await freePort()
-  const address = name === 'wire' ? ['--port', `${ownPort}`] : []
+  const address = name === 'wire' ? ['--port', `${ownPort}`] : ['--public']
   const { code, stderr } = await raft([
     'deploy',
     folder,
@@ -126,6 +125,8 @@ async function deploy(name: string, engine: string): Promise<void> {
     data,
   ])
   assert.is(code, 0, stderr)
+  if (engine === 'built-in')
+    await raft(['functions', 'allow', name, new URL(origin.url).host, '--data', data])
 }
 
 const RUNS = ['built-in', 'workerd'].flatMap((engine) =>

@@ -251,7 +251,10 @@ deploys('--engine moves a function to the other engine, and a rollback moves it 
 step('each of several schedules runs', async () => {
   const crons = ['0,30 * * * * *', '* * * * * *', '*/2 * * * * *']
   assert.match(await run(['deploy', ...crons.flatMap((one) => ['--cron', one]), hono]), /^0: /)
-  assert.match(await run(['functions']), `notes  version 2  localhost  at ${crons.join('  at ')}`)
+  assert.match(
+    await run(['functions']),
+    `notes  version 2  public  localhost  at ${crons.join('  at ')}`,
+  )
   assert.match(await run(['functions']), new RegExp(`notes .* engine ${engine}$`, 'm'))
   for (const cron of crons.slice(1)) {
     const tick = async () =>

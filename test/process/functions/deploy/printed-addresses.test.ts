@@ -58,7 +58,10 @@ for (const words of ['hono', 'itty', 'plain plain.js']) {
 
 withPorts('a module without routes prints its URL under /fn/', async () => {
   const output = await site.run('raft-p2p deploy any any.js')
-  assert.is(output, 'deployed any, version 1\n  http://127.0.0.1:7791/fn/any/\n')
+  assert.match(
+    output,
+    /^deployed any, version 1\n {2}http:\/\/127.0.0.1:7791\/fn\/any\/\nprivate: .*\n$/,
+  )
   await assertAnswer(output)
 })
 

@@ -8,9 +8,15 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Apps } from '../../../../functions/deploy/apps.ts'
+import type * as Admin from '../../../../server/admin.ts'
 import { freePort } from '../../../support/free-port.ts'
-import { CLI, cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
+import {
+  CLI,
+  cleanUp,
+  eventually,
+  ROOT,
+  temporaryDirectory,
+} from '../../../support/process/harness.ts'
 import { startProxy } from '../../../support/process/proxy.ts'
 import { asAdmin } from '../../../support/process/s3-cluster.ts'
 import { writeFiles } from '../../../support/project-files.ts'
@@ -165,6 +171,7 @@ isolated('the routes of a wrangler file publish a new app, but not a private one
 })
 
 isolated("the library's deploy has the same default, also after an early secret", async () => {
+  const { Apps }: typeof Admin = await import(join(ROOT, 'dist/server/admin.js'))
   await asAdmin(n1.node, async (client) => {
     const apps = new Apps(client)
     await apps.secret('lib', 'KEY', 'value')

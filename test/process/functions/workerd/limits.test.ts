@@ -27,7 +27,7 @@ let app: AppNode
 test.before(async () => {
   app = (await startApps([{ args: ['--functions-idle', '0'] }]))[0] as AppNode
   for (const name of ['noisy', 'quiet'])
-    await app.raft('deploy', projectOf(name, CODE), '--engine', 'workerd')
+    await app.raft('deploy', projectOf(name, CODE), '--engine', 'workerd', '--public')
 })
 test.after(cleanUp)
 
@@ -80,7 +80,7 @@ async function deploySite(name: string, not_found_handling: string): Promise<str
     assets: { directory: 'site', not_found_handling },
     d1_databases: [{ binding: 'DB', database_name: 'db' }],
   }
-  await app.raft('deploy', projectOf(name, CODE, config, { 'site/404.html': '' }))
+  await app.raft('deploy', projectOf(name, CODE, config, { 'site/404.html': '' }), '--public')
   return app.ask('', name)
 }
 

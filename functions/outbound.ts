@@ -32,8 +32,8 @@ export function deniedNetworks(own = ownAddresses()): string[] {
 }
 
 /**
- * Returns the exceptions, each as `HOST:PORT`: those of `functions allow`, and the databases on this
- * machine. The operator who has set a connection string has thereby allowed its address.
+ * Returns the exceptions, each as `HOST:PORT`: those of `functions allow`, and the databases on
+ * this machine. The operator who has set a connection string has thereby allowed its address.
  */
 export function allowedAddresses(
   version: Pick<FunctionRecord, 'allowed'> & Parameters<typeof hyperdrivesOf>[0],

@@ -61,6 +61,8 @@ export async function guardDeno(
 }
 
 async function serve(socket: Socket, password: string): Promise<void> {
+  // Each `takeHead` leaves a listener, and the handshake has a dozen fields.
+  socket.setMaxListeners(0)
   const counted = async (): Promise<Buffer> =>
     takeHead(socket, (await takeHead(socket, 1)).readUInt8())
   // The greeting has the version and the methods.

@@ -6,7 +6,7 @@
  */
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { TLSSocket } from 'node:tls'
 import { suite } from 'uvu'
@@ -108,6 +108,7 @@ const STUCK = `export default {
 const runtime = suite('the runtime of functions')
 let host: FunctionNode
 let port: number
+let tlsPort: number
 const callers: Caller[] = []
 
 function caller(): Caller {
@@ -153,6 +154,8 @@ runtime.before(async () => {
     '*/3 * * * * *',
   )
   assert.is(code, 0, stderr)
+  tlsPort = await freePort()
+  await raft(['functions', 'allow', 'app', `127.0.0.1:${tlsPort}`, '--data', host.data])
   await host.deploy('stuck', STUCK)
   assert.is(await (await fetch(`${host.url}/fn/stuck/`)).text(), 'now')
   slow = { quiet: await caller().open('quiet'), never: caller().ask('never') }
@@ -166,7 +169,7 @@ runtime.after(async () => {
 
 runtime('a project in TypeScript is deployed', async () => {
   const { version, failed, urls } = await host.statusOf('app', () => true)
-  assert.equal([version, failed, urls[0]], [1, null, `http://127.0.0.1:${port}/`])
+  assert.equal([version, failed, urls[0]], [2, null, `http://127.0.0.1:${port}/`])
 })
 
 runtime(
@@ -250,9 +253,8 @@ runtime("a socket starts TLS, and checks the server's name", async () => {
           .end('encrypted')
       })
     })
-    await once(server.listen(0, '127.0.0.1'), 'listening')
-    const headers = { to: `127.0.0.1:${(server.address() as AddressInfo).port}` }
-    await raft(['functions', 'allow', 'app', headers.to, '--data', host.data])
+    await once(server.listen(tlsPort, '127.0.0.1'), 'listening')
+    const headers = { to: `127.0.0.1:${tlsPort}` }
     answers.push((await caller().ask('tls', { headers })).body)
     server.close()
   }

@@ -168,6 +168,14 @@ const ADVICE: ReadonlyMap<string, Adviser> = new Map(
         ),
       ],
     }),
+    'assets-exposed': () => ({
+      steps: [
+        step(
+          'Deploy each of these apps again, which leaves such files out. To keep one, add a line !NAME to its .assetsignore',
+        ),
+        step('Replace the secrets that these files hold, because visitors may have read them'),
+      ],
+    }),
     'function-down': (_, { detail }) => ({
       steps: [
         ...(detail.match(/(?<=The function )[a-z\d-]+(?= may have missed)/g) ?? []).map((name) =>

@@ -28,6 +28,8 @@ export interface KindSpec {
 export const KINDS = {
   'alerts-failing': { severities: ['warning'], alarm: 'member', meaning:
     'The node could not deliver an alert to the webhook. It keeps trying.' },
+  'assets-exposed': { severities: ['warning'], alarm: 'cluster', meaning:
+    'An app that an earlier release has deployed serves hidden or suspected files, which [`deploy` now leaves out](apps.md#what-is-left-out).' },
   'applicants-waiting': { severities: ['notice'], alarm: 'cluster', meaning:
     'With `admit=approve`: nodes wait for `raft-p2p members add`.' },
   'awaits-admission': { severities: ['notice', 'warning'], meaning:

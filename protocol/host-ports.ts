@@ -68,6 +68,8 @@ export const REPORTED_URL_CHARS_MAX = 128
 export const isHostReport = objectOf({
   /** Why functions do not run, or how they keep failing. */
   problem: orNull(text(Number.POSITIVE_INFINITY)),
+  /** The deployed assets that `deploy` would leave out. */
+  exposed: optional(text(Number.POSITIVE_INFINITY)),
   entrance: optional(isEntrance),
   /** If callers were refused since the last report: the origin with the most connections. */
   crowdedBy: optional(text(64)),

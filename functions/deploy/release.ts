@@ -127,7 +127,11 @@ export async function checkRelease(
     const isOnWorkerd = (stored.bindings.workerd ?? present.bindings.workerd) !== undefined
     others = isOnWorkerd ? await othersOf(access, name) : []
     sharing.clear()
-    const bindings = await withKeepers({ access, project, present, others, wanted }, sharing)
+    const kept = await withKeepers({ access, project, present, others, wanted }, sharing)
+    const bindings = {
+      ...kept,
+      assets: kept.assets && { ...kept.assets, isScreened: true as const },
+    }
     checkConsumers({ name, bindings }, others)
     checkStillKept(present, bindings, others)
     const { codeOf: _, ...rest } = present

@@ -36,6 +36,7 @@ import { WorkerdEngine } from '../workerd/engine.ts'
 import { usableFolder } from '../workerd/folder/folders.ts'
 import { DeployedFunction, type FunctionSettings } from './deployed-function.ts'
 import { openEntrance } from './entrance.ts'
+import { ExposedAssets } from './exposed-assets.ts'
 import { FunctionLogs, READERS_PREFIX } from './logs.ts'
 import { leaseOnceServed, NoMajority, requireMajority } from './majority.ts'
 import { announce, type FunctionStatus, type Presence } from './presence.ts'
@@ -82,6 +83,7 @@ export class FunctionHost {
   #folder = ''
   readonly #logs = new FunctionLogs((name) => logPathOf(this.#folder, name))
   readonly #router: Router
+  readonly #exposed = new ExposedAssets(() => this.#client as Client)
   readonly #engine: WorkerdEngine
   /** The functions whose stored version has no valid signature. */
   readonly #unsigned = new Set<string>()
@@ -195,7 +197,9 @@ export class FunctionHost {
       }),
     )
     const crowdedBy = this.#router.takeCrowding()
+    const exposed = this.#exposed.textOf(Array.from(this.#functions.values(), (one) => one.record))
     return {
+      ...(exposed && { exposed }),
       ...(crowdedBy && { crowdedBy }),
       problem: problemOf(this.#functions, this.#unsigned, this.#isLoaded),
       entrance,

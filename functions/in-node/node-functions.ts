@@ -52,6 +52,7 @@ export class NodeFunctions implements Feature {
 
   showAlarms(alarms: Pick<Alarms, 'show'>): void {
     alarms.show('function-down', this.host?.problem?.slice(0, PROBLEM_CHARS_MAX) ?? null)
+    alarms.show('assets-exposed', this.host?.exposed?.slice(0, PROBLEM_CHARS_MAX) ?? null)
     const { text, untilMs } = this.#crowding
     alarms.show('visitors-refused', performance.now() < untilMs ? text : null)
   }

@@ -38,6 +38,11 @@ export interface Assets {
   readonly runWorkerFirst: boolean | readonly string[]
   /** A browser's navigation to a missing file gets `notFoundHandling`, and not the function. */
   readonly navigationPrefersAssets: boolean
+  /**
+   * Whether `deploy` has left out all hidden and suspected files that the owner has not asked for.
+   * 0.7.0 has published some of them.
+   */
+  readonly isScreened?: true
 }
 
 /** `compatibility_date` and `compatibility_flags`. */

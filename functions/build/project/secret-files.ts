@@ -154,7 +154,12 @@ export function isProgram({ path, text }: Content): boolean {
 export function secretInFile(path: string): Secret | null {
   const stat = statSync(path, { throwIfNoEntry: false })
   if (!stat?.isFile() || stat.size > SEARCHED_BYTES_MAX) return null
-  const [own = null, ...packed] = contentsOf(readFileSync(path), path).map(secretIn)
+  return secretInBytes(readFileSync(path), path)
+}
+
+/** Like `secretInFile`, for the content of the file at `path`. */
+export function secretInBytes(bytes: Buffer, path: string): Secret | null {
+  const [own = null, ...packed] = contentsOf(bytes, path).map(secretIn)
   const isStrong = (one: Secret | null): boolean =>
     one?.certainty === 'certain' || one?.certainty === 'likely'
   if (isStrong(own)) return own

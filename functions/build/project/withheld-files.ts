@@ -3,7 +3,7 @@
 import { lstatSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, parse, relative } from 'node:path'
 import { sourceText } from './project-text.ts'
-import { type Secret, secretByName, secretInFile } from './secret-files.ts'
+import { type Secret, secretByName, secretInBytes, secretInFile } from './secret-files.ts'
 
 export interface Withheld {
   /** The real paths of the server's files and folders. */
@@ -72,15 +72,31 @@ export function reasonsAgainst(path: string, root: string, withheld: Withheld): 
 }
 
 function reasonAt(path: string, root: string, { code, topicFile }: Withheld): Secret | null {
-  const name = basename(path)
   const real = realpathSync(path)
   if (real === topicFile) return { what: 'a topic', certainty: 'certain' }
-  if (code.includes(real) || /^_worker\.[cm]?[jt]s\b/i.test(name)) return SERVER_CODE
-  const secret = secretByName(path)
-  if (secret !== null) return secret
+  if (code.includes(real)) return SERVER_CODE
+  return secretByName(path) ?? reasonByName(relative(root, path))
+}
+
+/**
+ * Judges a deployed asset, of which only the path and perhaps the bytes are known. `path` has no
+ * leading slash.
+ */
+export function reasonAgainstAsset(path: string, bytes: Uint8Array | null): Secret | null {
+  for (let one = path; one !== '.'; one = dirname(one)) {
+    const reason = reasonByName(one)
+    if (reason !== null) return reason
+  }
+  return bytes && secretInBytes(Buffer.from(bytes), path)
+}
+
+/** `path` is relative to the published folder. */
+function reasonByName(path: string): Secret | null {
+  const name = basename(path)
+  if (/^_worker\.[cm]?[jt]s\b/i.test(name)) return SERVER_CODE
   if (name[0] === '.' && name !== '.well-known') return { what: 'hidden', certainty: 'possible' }
   if (/\.php$/i.test(name)) return PROBABLY_SERVER
-  const isTooling = OF_THE_PROJECT.test(relative(root, path))
+  const isTooling = OF_THE_PROJECT.test(path)
   return isTooling ? { what: 'part of the project', certainty: 'possible' } : null
 }
 

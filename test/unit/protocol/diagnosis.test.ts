@@ -273,6 +273,7 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     [{ volumes: [{ ...VOLUME, replicas: [{ machine: 'b', behindMs: 30_000 }] }] }, 'degraded 3 volume-replica-behind()'],
   'a stray file beside a volume':
     [{ volumes: [{ ...VOLUME, strays: [{ machine: 'b', path: '/data/x' }] }] }, 'degraded 3 volume-stray-files()'],
+  'an app serves a hidden file': [{ n3: raises('assets-exposed') }, 'degraded 3 assets-exposed()'],
   'visitors found no room': [{ n3: raises('visitors-refused') }, 'degraded 3 visitors-refused(n3)'],
   'a failed order':
     [{ domains: [{ ...DOMAIN, failure: 'no DNS' }], n3: HTTPS }, 'degraded 3 domain-failed()', 'add a.test'],

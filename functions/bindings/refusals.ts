@@ -1,4 +1,5 @@
 /** Explains, on both engines, why the cluster has refused a call of a function's `env.kv`. */
+import { onCluster, plain } from '../../base/pure/advice.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { ownPrefixOf, userOf } from '../workerd/account.ts'
 
@@ -18,7 +19,7 @@ export function withGrantAdvice(error: unknown, name: string, target: unknown): 
     typeof key === 'string'
       ? ` The call was for ${JSON.stringify(key.slice(0, KEY_CHARS_MAX))}.`
       : ''
-  const advice = `This function may use keys and lock names under ${ownPrefixOf(name)}. For others: raft-p2p user grant ${userOf(name)} --write PREFIX`
+  const advice = `This function may use keys and lock names under ${ownPrefixOf(name)}. For others: ${plain(onCluster(`user grant ${userOf(name)} --write PREFIX`))}`
   const advised = new RaftError({ ...error, message: `${error.message}.${called} ${advice}` })
   explained.add(advised)
   return advised

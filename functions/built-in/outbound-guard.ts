@@ -7,6 +7,7 @@
 import dgram from 'node:dgram'
 import { lookup } from 'node:dns'
 import { isIP, type LookupFunction, Socket } from 'node:net'
+import { onCluster, plain } from '../../base/pure/advice.ts'
 import type { StartMessage } from '../messages.ts'
 import { reachOf } from '../outbound.ts'
 import { guardDeno } from './deno-outbound.ts'
@@ -47,7 +48,7 @@ export async function guardOutbound({ name, outbound }: StartMessage): Promise<v
     if (mayReach(address, port)) return null
     const to = `${address.includes(':') ? `[${address}]` : address}:${port}`
     return denial(
-      `a function may not connect to its own machine or to a metadata service, but ${to} is one. To allow it: raft-p2p functions allow ${name} ${to}`,
+      `a function may not connect to its own machine or to a metadata service, but ${to} is one. To allow it: ${plain(onCluster(`functions allow ${name} ${to}`))}`,
     )
   }
   const { connect } = Socket.prototype

@@ -55,6 +55,9 @@ async function checkServed(data: string, keys: readonly string[]) {
   } finally {
     db.close()
   }
+  // The app reads a key outside its prefix. Its host creates the user that needs the grant.
+  const grant = ['user', 'grant', 'fn_hello', '--read', '']
+  await eventually('the grant', async () => (await app.attempt(grant)).code === 0)
   const answer = ['second', 'good morning', 'sesame', 'café € and more']
   assert.equal(await app.until('', undefined, 'hello'), answer)
   await eventually(

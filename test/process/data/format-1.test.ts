@@ -56,7 +56,7 @@ async function checkServed(data: string, keys: readonly string[]) {
     db.close()
   }
   // The app reads a key outside its prefix. Its host creates the user that needs the grant.
-  const grant = ['user', 'grant', 'fn_hello', '--read', '']
+  const grant = ['user', 'grant', 'fn_hello', '--read', 'before/']
   await eventually('the grant', async () => (await app.attempt(grant)).code === 0)
   const answer = ['second', 'good morning', 'sesame', 'café € and more']
   assert.equal(await app.until('', undefined, 'hello'), answer)

@@ -125,7 +125,7 @@ async function deploy(name: string, engine: string): Promise<void> {
     data,
   ])
   assert.is(code, 0, stderr)
-  if (engine === 'built-in')
+  if (engine === 'built-in' && name !== 'service-worker')
     await raft(['functions', 'allow', name, new URL(origin.url).host, '--data', data])
 }
 

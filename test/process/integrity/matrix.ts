@@ -115,7 +115,7 @@ async function open(runtime: RuntimeName, isTls: boolean): Promise<Cluster> {
     env,
   })
   assert.is(deployed.code, 0, deployed.stderr)
-  const granted = await raft(['user', 'grant', 'fn_bytes', '--write', ''], { env })
+  const granted = await raft(['user', 'grant', 'fn_bytes', '--write-range', '..'], { env })
   assert.is(granted.code, 0, granted.stderr)
   const domains = [
     ['localhost', '--s3', LOCAL_CERTIFICATE],

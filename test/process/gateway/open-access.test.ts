@@ -1,8 +1,6 @@
 // timeout: 200 s
 // long
-/**
- * What a node leaves open by default, what `access=strict` closes, and what can be revoked alone.
- */
+/** What `access=open` allows, what it does not, and what can be revoked alone. */
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { test } from 'uvu'
@@ -46,7 +44,7 @@ const accessCheck = async () =>
 test.before(async () => {
   ;[n1] = (await startApps([{ listen: `127.0.0.1:${await freePort()}` }])) as [AppNode]
   url = await n1.node.url()
-  const token = await said('user add laptop --roaming --write-bucket photos')
+  const token = await said('user add laptop --roaming --write-bucket photos --call shop')
   await said('bucket create photos')
   await n1.raft('deploy', 'shop', join(writeFiles(temporaryDirectory(), { 'a.js': APP }), 'a.js'))
   const site = projectOf(
@@ -113,29 +111,27 @@ test('public ACLs, a link to a file and a link to the dashboard can each be ende
   assert.is(await statusOf(`${url}/v1/kv/other`, headers), 401)
 })
 
-test('doctor names what is open, and its advice closes all of it, also after a restart', async () => {
+test('doctor names open access, and its advice ends it, also after a restart', async () => {
   tokenless = new Client([url.replace('http', 'ws')], { followLeader: false })
   const writer = bearing(await said('token'))
   const state = async () => [
     await statusOf(`${url}/v1/kv/other`),
     await n1.until('', () => true, 'shop'),
-    await statusOf(`${proxy.apps}/fn/shop/`),
+    await statusOf(`${proxy.apps}/fn/site/a.txt`),
     (await http(url, '/v1/kv/functions/x/y', { method: 'PUT', headers: writer, body: '1' })).status,
   ]
   await tokenless.put('other', '1')
-  assert.equal(await state(), [200, ['done', 'done'], 200, 200])
+  assert.equal(await state(), [200, ['done', 'unauthorised'], 403, 401])
   const { detail, steps } = await accessCheck()
-  assert.match(detail, /without a token.*built-in engine.*remove an app.*roaming user/)
+  assert.match(detail, /access is open: .* without a token/)
 
   await said(steps[0].command.replace(/^raft-p2p | --data.*/g, ''))
   assert.instance(await tokenless.get('other', { timeoutMs: 1000 }).catch((error) => error), Error)
-  await n1.until('', ([, other]) => other !== 'done', 'shop')
-  await eventually('the proxy', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 403)
   assert.equal(await state(), [401, ['done', 'unauthorised'], 403, 401])
   assert.is((await accessCheck()).result, 'ok')
-  assert.match(await said('user grant laptop --call shop'), 'call the app shop')
-  await eventually('the grant', async () => (await statusOf(`${proxy.apps}/fn/shop/`)) === 200)
-  assert.is(await statusOf(`${proxy.apps}/fn/site/a.txt`), 403)
+  assert.match(await said('user grant laptop --call site'), 'call the app site')
+  const site = () => statusOf(`${proxy.apps}/fn/site/a.txt`)
+  await eventually('the grant', async () => (await site()) === 200)
 
   await n1.node.stop()
   n1.node.restart()
@@ -146,7 +142,6 @@ test('doctor names what is open, and its advice closes all of it, also after a r
   await n1.raft('deploy', join(ROOT, 'examples/visits'))
   assert.is((await n1.send('', 'visits')).text, 'visit number 1\n')
   await said('config set access=open')
-  await n1.until('', ([, other]) => other === 'done', 'shop')
   assert.is(await statusOf(`${url}/v1/kv/other`), 200)
 })
 

@@ -38,8 +38,6 @@ export interface ClusterView {
   readonly leader?: number | undefined
   /** The members, at least as recent as the catalog. */
   readonly members: readonly Member[]
-  /** How many members have ever left the cluster. It is as recent as `members`. */
-  readonly departures: number
 }
 
 export interface DiskSpace {
@@ -228,12 +226,6 @@ export interface Host {
   warn(what: string, detail: string): void
 }
 
-export interface Moment {
-  /** By `Host.nowMs`. */
-  readonly ms: number
-  readonly wallMs: number
-}
-
 /** Who makes a request. */
 export interface Caller {
   /** The name of its user, if it has one. */
@@ -249,13 +241,11 @@ export interface Caller {
    * grants. A caller without it has its rights checked only before the write.
    */
   readonly enclose?: (operation: Uint8Array) => Uint8Array
-  /** Whether the caller has given its request up, and may have gone on with others. */
-  readonly hasGivenUp?: (() => boolean) | undefined
   /**
-   * When its request arrived. Without it, a slow write is refused if another write has changed the
-   * same object meanwhile (fenced-write.ts).
+   * Whether the caller has given its request up, and may have gone on with others (fence.ts). A
+   * caller without it waits for every outcome.
    */
-  readonly since?: Moment
+  readonly hasGivenUp?: (() => boolean | Promise<boolean>) | undefined
 }
 
 export const ANONYMOUS: Caller = { rights: () => ({ read: [], write: [] }) }

@@ -36,7 +36,7 @@ import { Copies } from './chunks/copies.ts'
 import { type Share, shareOf } from './chunks/shares.ts'
 import { type Bytes, Transfers } from './chunks/transfers.ts'
 import { errorOfOutcome, found, invalid, ObjectError, requireDone } from './errors.ts'
-import { writeFenced } from './fenced-write.ts'
+import { writeFenced } from './fence.ts'
 import type { ByteRange, Caller, Host } from './host.ts'
 import { PACKED_BYTES_MAX } from './packs/format.ts'
 import { untilChunksSpread, untilLogSpread } from './second-zone.ts'
@@ -276,7 +276,7 @@ export class ObjectStore {
     if (admitted === null) return ['share-full']
     const needsZones = 'zones' in admitted
     if (needsZones && 'extents' in admitted) await untilChunksSpread(this.host, admitted.extents)
-    const outcomes = await writeFenced(this, caller, admitted, inline)
+    const outcomes = await writeFenced(this.host, caller, admitted, inline)
     if (needsZones && outcomes[0] === 'done') await untilLogSpread(this.host, this.copies)
     return outcomes
   }

@@ -42,3 +42,5 @@ export const PURGE_LEVEL = 6
 
 /** Below it, a wide range also deletes the keys of apps and volumes (own-keys.ts). */
 export const OWN_KEYS_LEVEL = 8
+/** Below it, the row of an object does not keep the fence of the write that has stored it. */
+export const KEPT_FENCE_LEVEL = 8

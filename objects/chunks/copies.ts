@@ -1,6 +1,6 @@
 /**
- * Sends requests about chunk copies and recent writes to any member, this node included, and
- * answers such requests from other members.
+ * Sends requests about chunk copies to any member, this node included, and answers such requests
+ * from other members.
  */
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import { mark } from '../../base/pure/marks.ts'
@@ -12,18 +12,15 @@ import {
   objectOf,
   oneOf,
   optional,
-  text,
 } from '../../base/pure/shapes.ts'
 import { Semaphore } from '../../base/semaphore.ts'
 import { isRetained } from '../../node/state/catalog/fallbacks.ts'
 import { blobOf, CHUNK_BYTES, type Chunk } from '../../node/state/catalog/records.ts'
 import { BATCH_MAX, isChunkName, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
-import { AttemptCounts } from '../attempt-counts.ts'
 import { ObjectError } from '../errors.ts'
 import type { ByteRange, Host, Pieces } from '../host.ts'
 import { PACKED_BYTES_MAX } from '../packs/format.ts'
-import { RecentWrites, type WriteReport } from '../recent-writes.ts'
 import { type ChunkFile, type MemberRoom, OwnCopies, requireWhole } from './own-copies.ts'
 import { Pins } from './pins.ts'
 import { type Layout, reachableIds } from './placement.ts'
@@ -42,10 +39,6 @@ const WRITES_MAX = { packed: 32, large: 4 }
 const RTT_STEP_MS = 10
 /** How many blobs this node remembers having sent to other members. */
 const SENT_BLOBS_MAX = 4096
-/**
- * The key of a row of the catalog has a bucket's name and an object's key, which are far shorter.
- */
-const ROW_CHARS_MAX = 4096
 const SENT_ALREADY = 'this member has sent that chunk once already'
 
 const isOffset = integer(0, CHUNK_BYTES)
@@ -77,13 +70,10 @@ const isUnknown = objectOf({
   asker: integer(0),
 })
 const isSending = objectOf({ type: oneOf(['sending']), name: isChunkName })
-const isWrites = objectOf({ type: oneOf(['writes']), rows: listOf(text(ROW_CHARS_MAX), BATCH_MAX) })
 
 export class Copies {
   readonly own: OwnCopies
   readonly pins = new Pins()
-  readonly recent: RecentWrites
-  readonly counts: AttemptCounts
   /**
    * When the leader last asked which garbage blobs are *pinned*, that is, still read by a download
    * (pins.ts). It frees the others right after.
@@ -97,10 +87,6 @@ export class Copies {
   constructor(host: Host) {
     this.#host = host
     this.own = new OwnCopies(host)
-    this.recent = new RecentWrites(host)
-    this.counts = new AttemptCounts(host, (member) =>
-      this.#query<number>(member, { type: 'attempts' }).catch(() => null),
-    )
   }
 
   /** Returns those of the garbage blobs that the member reads, or may still begin to read. */
@@ -125,13 +111,6 @@ export class Copies {
   /** Returns the member's free space, or null if it does not answer. */
   roomOn(member: number): Promise<MemberRoom | null> {
     return this.#query<MemberRoom>(member, { type: 'room' }).catch(() => null)
-  }
-
-  /**
-   * Returns the member's recent writes of the rows, or null if it does not answer.
-   */
-  writesOn(member: number, rows: readonly string[]): Promise<WriteReport | null> {
-    return this.#query<WriteReport>(member, { type: 'writes', rows }).catch(() => null)
   }
 
   /** Whether the member is still sending a copy of a new chunk. */
@@ -276,11 +255,9 @@ export class Copies {
           : [],
       )
     }
-    if (isWrites(head)) return this.recent.report(head.rows)
     if (isSending(head)) return [...this.#sending].some(({ name }) => name === head.name)
     const type = isObject(head) && head.type
     if (type === 'confirm') return this.own.disk.examineAnew().then(() => this.own.isConfirmed)
-    if (type === 'attempts') return this.recent.attempts
     if (type === 'room') return this.own.room()
     if (type === 'sync') return host.catchUpDurably()
     if (type === 'accept') return this.own.disk.accept()

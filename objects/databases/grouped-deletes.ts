@@ -50,7 +50,9 @@ export class GroupedDeletes {
   #begin(caller: Caller, bucket: string): Group {
     const objects: Deleted[] = []
     const callers: Caller[] = []
-    const all = { ...caller, hasGivenUp: () => callers.some((one) => one.hasGivenUp?.()) }
+    const hasGivenUp = async (): Promise<boolean> =>
+      (await Promise.all(callers.map((one) => one.hasGivenUp?.()))).includes(true)
+    const all = { ...caller, hasGivenUp }
     const outcomes = this.#store.host
       .sleep(GATHER_MS)
       .finally(() => this.#open.delete(caller.rights))

@@ -261,7 +261,7 @@ export function clusterViewOf(
   own: IdentityRecord,
   links: readonly Link[],
 ): ClusterView {
-  const { members = [], voters, nextMemberId = 1 } = runtime.replica?.committed?.configuration ?? {}
+  const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
   const { role, leader } = runtime.replica?.raft ?? {}
   const isSame = (a: PeerIdentity, b: PeerIdentity): boolean =>
     a.nodeKey === b.nodeKey && a.storageId === b.storageId
@@ -272,7 +272,6 @@ export function clusterViewOf(
     self: self?.memberId ?? 0,
     isLeader: role === 'leader',
     leader: members.find((one) => peerIdOf(one) === leader)?.memberId,
-    departures: nextMemberId - 1 - members.length,
     members: members.map((one) => {
       const link = links.findLast(({ hello }) => isSame(hello, one))
       return {

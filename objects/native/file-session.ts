@@ -24,8 +24,7 @@ import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'
 import { errorOfOutcome, found, invalid, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
-import { type Caller, type Host, type Moment, propose } from '../host.ts'
-import { momentOn } from '../moment.ts'
+import { type Caller, type Host, propose } from '../host.ts'
 import { pointBeforeDelete } from '../points/before-delete.ts'
 import { PointSession } from '../points/requests.ts'
 import { allowedBy, StaleReads } from '../stale-reads.ts'
@@ -84,13 +83,12 @@ export class FileSession {
     }
     // The caller's bytes are a view of a buffer that may be reused.
     const { head, body } = decodeMessage(new Uint8Array(message))
-    const since = momentOn(this.#parts.store.host)
     this.#queued++
     return this.#order.run(async () => {
       try {
         const request = checked(head)
         if (FILE_ROWS[request.type].role === 'admin') await this.#requireAdmin(request)
-        const answer = await this.#run(request, body, since)
+        const answer = await this.#run(request, body)
         return answer instanceof Uint8Array
           ? encodeMessage(null, answer)
           : encodeMessage(answer ?? null)
@@ -132,9 +130,8 @@ export class FileSession {
     )
   }
 
-  async #run(request: FileRequest, body: Uint8Array, since: Moment): Promise<unknown> {
-    const { credentialsOf, memberIdOf } = this.#parts
-    const caller = { ...this.#parts.caller, since }
+  async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {
+    const { caller, credentialsOf, memberIdOf } = this.#parts
     const { host } = this.#parts.store
     const reads = readsOf(host, request)
     const store = reads ? this.#parts.store.withReads(reads) : this.#parts.store

@@ -7,7 +7,7 @@ import type { BucketLimits, MemberSettings } from '../../protocol/objects.ts'
 import { errorBody } from '../../protocol/protocol.ts'
 import { Layout, layoutOf } from '../chunks/placement.ts'
 import { found, ObjectError, requireDone } from '../errors.ts'
-import { writeFenced } from '../fenced-write.ts'
+import { writeFenced } from '../fence.ts'
 import type { Caller, Host } from '../host.ts'
 import type { ObjectStore } from '../store.ts'
 
@@ -141,7 +141,7 @@ async function changeAsAdmin(
   { enclose: _, ...caller }: Caller,
   change: Change,
 ): Promise<void> {
-  for (const outcome of await writeFenced(store, caller, change)) requireDone(outcome)
+  for (const outcome of await writeFenced(store.host, caller, change)) requireDone(outcome)
 }
 
 function unsafe(message: Text): ObjectError {

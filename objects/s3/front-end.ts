@@ -12,7 +12,6 @@ import type { GroupedDeletes } from '../databases/grouped-deletes.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
-import { momentOn } from '../moment.ts'
 import { allowedBy, allowedFor, StaleReads } from '../stale-reads.ts'
 import type { OpenObject } from '../store.ts'
 import { authenticate, type Keys, signerOf } from './authentication.ts'
@@ -147,7 +146,6 @@ async function run(
   exchange: S3Exchange,
   opened: OpenObject[],
 ): Promise<Answer> {
-  const since = momentOn(parts.store.host)
   const addressing = parts.addressing(exchange.request.socket)
   const head = parseHead(exchange.request, addressing)
   const isRead = head.method === 'GET' || head.method === 'HEAD'
@@ -188,9 +186,7 @@ async function run(
   refuseUnsupported(headers)
   const body = exchange.body()
   const waiting = (known: Caller): Caller =>
-    isRead || known === ANONYMOUS
-      ? known
-      : { ...known, since, hasGivenUp: () => exchange.isGivenUp }
+    isRead || known === ANONYMOUS ? known : { ...known, hasGivenUp: () => exchange.isGivenUp }
   const systemPrefix = parts.workerdSystem?.()
   return operation({
     ...head,

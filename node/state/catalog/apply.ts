@@ -92,7 +92,7 @@ function* run(
     case 'putInline':
     case 'putBlob':
     case 'copy':
-      return yield* putObject(catalog, change, body)
+      return yield* putObject(catalog, change, body, level)
     case 'revive':
       return yield* reviveObject(catalog, change)
     case 'releaseKept':

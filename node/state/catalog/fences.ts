@@ -8,6 +8,7 @@
  * A deleted object, a part and the settings of a bucket have no version. Their last change is noted
  * in one of a fixed number of *slots*, so a collision only causes a needless refusal.
  */
+import { KEPT_FENCE_LEVEL } from '../../../protocol/levels.ts'
 import { type Catalog, headOf } from './catalog.ts'
 import type { Change, ChangeType } from './changes.ts'
 import { isEmpty } from './conditions.ts'
@@ -60,11 +61,36 @@ function isOfObject({ type }: Change): boolean {
   return (OF_OBJECTS as readonly ChangeType[]).includes(type)
 }
 
+/** Returns the `fence` of the row that this change writes (ObjectSummary). */
+export function keptFenceOf(
+  change: Change<'putInline' | 'putBlob' | 'copy' | 'completeUpload'>,
+  level: number,
+): number | undefined {
+  // A copy of an object onto itself depends on that object, as a condition does.
+  const source = 'source' in change ? change.source : undefined
+  const readsItself = source?.bucket === change.bucket && source.key === change.key
+  const isUnconditional = isEmpty(change.condition) && !readsItself
+  return level >= KEPT_FENCE_LEVEL && isUnconditional ? change.seen : undefined
+}
+
 /**
- * Whether the change stores or deletes one object unconditionally, and does nothing else. Of two
- * such changes in a row, the first leaves no trace.
+ * Whether the change may be acknowledged without being applied, because it would have left no
+ * trace. Its request must have been open since the catalog had the version `since`. It then counts
+ * as applied just before the write that has replaced its object, or, if it deletes an absent
+ * object, as applied now. Either way the row is above `since`, so it still refuses the earlier
+ * writes that the same caller has given up.
+ *
+ * The replacing write must have its fence above `since` too, which shows that its caller was still
+ * waiting then. Otherwise it might be one of those earlier writes, and would win over the newer.
  */
-export function replacesWhole(change: FencedChange): boolean {
+export function isSuperseded(catalog: Catalog, change: FencedChange, since: number): boolean {
+  if (!replacesWhole(change) || !isOvertaken(catalog, { ...change, seen: since })) return false
+  const object = catalog.table.get(rowsOf(change)[0] as string)
+  return object ? (headOf<ObjectSummary>(object).fence ?? 0) > since : change.type === 'delete'
+}
+
+/** Whether the change stores or deletes one object unconditionally, and does nothing else. */
+function replacesWhole(change: FencedChange): boolean {
   if (change.type === 'delete') {
     const { objects, folder } = change
     return folder === undefined && objects.length === 1 && isEmpty(objects[0]?.condition ?? {})
@@ -74,7 +100,7 @@ export function replacesWhole(change: FencedChange): boolean {
   return isEmpty(condition) && !source && !absorbs && databaseFolderOf(bucket, key) === null
 }
 
-export function rowsOf(change: FencedChange): string[] {
+function rowsOf(change: FencedChange): string[] {
   if (change.type === 'delete')
     return change.objects.map(({ key }) => KEYS.object(change.bucket, key))
   if (change.type === 'putPart') return [KEYS.part(change.upload, change.number)]

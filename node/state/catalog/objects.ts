@@ -9,6 +9,7 @@ import { type Catalog, headOf, type Storage, type StoredObject } from './catalog
 import type { Change, Outcome } from './changes.ts'
 import { type Condition, failureOf, isEmpty } from './conditions.ts'
 import { dropFallbackOfDeleted, keepFallback } from './fallbacks.ts'
+import { keptFenceOf } from './fences.ts'
 import { covers } from './grants.ts'
 import { encodeExtents, INLINE_BYTES_MAX, isContent, KEYS, type ObjectSummary } from './records.ts'
 import { addTo } from './rows.ts'
@@ -26,6 +27,7 @@ export function* putObject(
   catalog: Catalog,
   change: Change<'putInline' | 'putBlob' | 'copy'>,
   inline: Uint8Array,
+  level: number,
 ): Sliced<Outcome> {
   const { bucket, content, attributes, source } = change
   const copied = source && catalog.object(source.bucket, source.key)
@@ -68,6 +70,7 @@ export function* putObject(
     ...content,
     attributes,
     isInline: change.type === 'putInline',
+    fence: keptFenceOf(change, level),
     inline,
     extents,
   })
@@ -122,7 +125,8 @@ export function setAttribute(catalog: Catalog, change: Change<'tag' | 'setAcl'>)
   const object = catalog.object(change.bucket, change.key)
   if (object === null) return 'NoSuchKey'
   const changed = change.type === 'tag' ? { tags: change.tags } : { isPublic: change.isPublic }
-  writeRow(catalog, change, { ...object, attributes: { ...object.attributes, ...changed } })
+  const attributes = { ...object.attributes, ...changed }
+  writeRow(catalog, change, { ...object, attributes, fence: undefined })
   return 'done'
 }
 
@@ -211,12 +215,13 @@ function recount(
 }
 
 function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObject): void {
-  const { isInline, upload } = object
+  const { isInline, upload, fence } = object
   const summary = {
     ...isContent.pick(object),
     version: addTo(catalog, KEYS.versions, 1),
     isInline,
     upload,
+    fence,
   }
   const data = isInline ? object.inline : encodeExtents(object.extents)
   // The row is a Message (protocol/objects.ts) whose body is another Message. Both are written at

@@ -125,6 +125,11 @@ export interface ObjectSummary extends Content {
   readonly isInline: boolean
   /** The multipart upload that made the object. It lets a repeated completion succeed. */
   readonly upload?: string | undefined
+  /**
+   * The fence of the write that has stored this version, if that write was unconditional. A
+   * concurrent write may then count as applied just before it (fences.ts).
+   */
+  readonly fence?: number | undefined
 }
 
 export const isUploadSummary = record({

@@ -12,6 +12,7 @@ import type { Catalog, Upload } from './catalog.ts'
 import type { Change, Outcome } from './changes.ts'
 import { failureOf } from './conditions.ts'
 import { keepFallback } from './fallbacks.ts'
+import { keptFenceOf } from './fences.ts'
 import { type ObjectPath, replaceObject } from './objects.ts'
 import { KEYS, type Part } from './records.ts'
 import { addTo } from './rows.ts'
@@ -41,7 +42,7 @@ export function* changeUpload(
   const upload = catalog.upload(change.bucket, change.key, change.upload)
   if (upload === null) return 'NoSuchUpload'
   if (change.type === 'putPart') return yield* putPart(catalog, change, upload, level)
-  if (change.type === 'completeUpload') return yield* complete(catalog, change, upload)
+  if (change.type === 'completeUpload') return yield* complete(catalog, change, upload, level)
   if ((change.activeMs ?? upload.activeMs) !== upload.activeMs) {
     mark('catalog: an expiring upload has got another part')
     return 'outdated'
@@ -89,6 +90,7 @@ function* complete(
   catalog: Catalog,
   change: Change<'completeUpload'>,
   { attributes }: Upload,
+  level: number,
 ): Sliced<Outcome> {
   const { bucket, key, upload, extents, content, partChecksums } = change
   const sizes = new Map((yield* partsOf(catalog, upload)).map(({ blob, size }) => [blob, size]))
@@ -105,6 +107,7 @@ function* complete(
     attributes: partChecksums ? { ...attributes, partChecksums } : attributes,
     upload,
     isInline: false,
+    fence: keptFenceOf(change, level),
     inline: new Uint8Array(0),
     extents,
   })

@@ -59,12 +59,12 @@ class SimHost extends NodeHost {
   latePpm = 0
   /** The number of writes that are held back, or not answered since. */
   lateWrites = 0
+  /** The number of linearizable reads that have taken over 300 ms. */
+  slowReads = 0
   /** How far the wall clock is ahead. */
   aheadMs = 0
   /** The next write of each of these objects waits for the promise of its function. */
   readonly holds = new Map<string, () => Promise<void>>()
-  /** Both clocks stand still during this time, as in a virtual machine that is paused. */
-  #standing = { fromMs: 0, forMs: 0, earlierMs: 0 }
   readonly #world: BusyWorld
   readonly #runtime: Runtime
   readonly #app: App
@@ -106,20 +106,17 @@ class SimHost extends NodeHost {
 
   /** The store reads this clock when it is made, and so before its process has the globals. */
   override nowMs(): number {
-    return this.#app.steadyMs() - this.#stoodMs
+    return this.#app.steadyMs()
   }
 
   override wallClockMs(): number {
-    return super.wallClockMs() + this.aheadMs - this.#stoodMs
+    return super.wallClockMs() + this.aheadMs
   }
 
-  stopClocks(forMs: number): void {
-    this.#standing = { fromMs: this.#app.steadyMs(), forMs, earlierMs: this.#stoodMs }
-  }
-
-  get #stoodMs(): number {
-    const { fromMs, forMs, earlierMs } = this.#standing
-    return earlierMs + Math.min(forMs, this.#app.steadyMs() - fromMs)
+  override async catchUp(): Promise<void> {
+    const startMs = this.nowMs()
+    await super.catchUp()
+    if (this.nowMs() - startMs > 300) this.slowReads++
   }
 
   /** No run lasts for a week, so the keeper may remove a stored point only to free files. */

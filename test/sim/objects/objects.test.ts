@@ -99,6 +99,8 @@ if (IS_WHOLE) {
         'a slow write at a lagging node is stored',
         'a slow write is acknowledged beside a later one',
         'an abandoned write is refused',
+        'a node sees the caller of a write go',
+        'concurrent writes all succeed',
         'a stale read leaves uncommitted entries out',
         'a stale read follows a restart',
         'a surplus copy is given up',

@@ -47,6 +47,7 @@ export async function faultPhase(
     tell(() => `TROUBLE ${name}, ${victim.name}`)
     count(`trouble: ${name}`)
     running++
+    site.troubles++
     site.director.after(0, async () => {
       await trouble(site, victim, workload)
       running--

@@ -31,6 +31,8 @@ export interface Server {
 }
 
 export class Site {
+  /** How many troubles have begun. */
+  troubles = 0
   readonly world: BusyWorld
   readonly network: SimNetwork
   readonly oracle: Oracle

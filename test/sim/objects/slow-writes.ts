@@ -1,24 +1,19 @@
 /**
- * A write takes over 2 s, and another node writes the same object just before it or meanwhile (rule
- * 65). Its node never sees the caller go. Each round has a key of its own.
+ * A write is delayed, and another node writes the same object just before it or meanwhile (rule
+ * 65). Each round has a key of its own.
  */
 import type { Change } from '../../../node/state/catalog/changes.ts'
 import type { Condition } from '../../../node/state/catalog/conditions.ts'
 import { INLINE_BYTES_MAX } from '../../../node/state/catalog/records.ts'
 import { ObjectError } from '../../../objects/errors.ts'
 import type { Caller } from '../../../objects/host.ts'
-import { momentOn } from '../../../objects/moment.ts'
 import { pause } from '../apps/app-context.ts'
 import { wrong } from '../failure.ts'
 import type { ObjectNode } from './object-node.ts'
 import type { Server, Site } from './site.ts'
 import { BUCKET as bucket, ROOT } from './workload.ts'
 
-const waitingAt = ({ host }: ObjectNode): Caller => ({
-  ...ROOT,
-  since: momentOn(host),
-  hasGivenUp: () => false,
-})
+const WAITING: Caller = { ...ROOT, hasGivenUp: () => false }
 /** A request at a node that has died never ends. */
 const REQUEST_MS_MAX = 60_000
 
@@ -34,21 +29,19 @@ export async function writeSlowly(site: Site, { node: slow }: Server): Promise<v
   const others = site.nodes.filter((one) => one !== slow)
   if (slow === null || !site.nodes.includes(slow) || others.length === 0) return
   const round = () => ({ site, slow, other: dice.pick(others), key: `slow/${dice.hex(8)}` })
+  await Promise.all([concurrent(round()), noticed(round()), noticed(round())])
   await Promise.all([overtaken(round()), overtaken(round()), overtaken(round())])
   for (let left = 3; left > 0; left--) await lagging(round())
 }
 
-/**
- * The other write is acknowledged before the slow one begins, at a node that has not heard of it.
- * The clocks of the other node may then stand still, so that its write seems to be the later one.
- */
+/** The other write is acknowledged before the slow one begins, at a node that has not heard of it. */
 async function lagging(round: Round): Promise<void> {
   const { site, slow, other, key } = round
   const { leader, network, world } = site
   if (!leader || leader.node === slow) return
-  network.clog(leader.machine.index, slow.process.machine.index, 1000 * slowMs(round))
+  const lagMs = world.dice.pick([500, 1500, slowMs(round)])
+  network.clog(leader.machine.index, slow.process.machine.index, 1000 * lagMs)
   if ((await put(round, other, 'earlier')) === null) return
-  other.host.stopClocks(world.dice.pick([0, 0, 100, 1500]))
   if ((await put(round, slow, 'slow')) === null) return
   const found = await etagOf(round)
   if (found === 'slow') world.count('a slow write at a lagging node is stored')
@@ -65,9 +58,9 @@ async function overtaken(round: Round): Promise<void> {
   const { isHeld, release } = holdWrite(round)
   const late = put(round, slow, 'slow')
   const wasHeld = await Promise.race([isHeld, late])
-  await pause(dice.magnitude(300, 3000))
-  const change = (one: Change) =>
-    at(site, other, ({ store }) => store.change(waitingAt(other), one))
+  const { slowReads } = slow.host
+  await pause(dice.magnitude(500, 3000))
+  const change = (one: Change) => at(site, other, ({ store }) => store.change(WAITING, one))
   const later = await {
     put: () => put(round, other, 'later'),
     delete: () => change({ type: 'delete', bucket, objects: [{ key, condition: {} }] }),
@@ -78,6 +71,8 @@ async function overtaken(round: Round): Promise<void> {
   release()
   const isAcknowledged = (await late) !== null
   if (wasHeld !== true || later === null) return
+  // A slow read may show the later write as a recent one, which the node takes for concurrent.
+  if (slow.host.slowReads > slowReads) return
   if ((await etagOf(round)) === 'slow')
     wrong('fence', `an abandoned write of ${key} has replaced a later ${kind}`)
   // These two would have seen the slow write if it had come first, and it has not come last.
@@ -88,6 +83,49 @@ async function overtaken(round: Round): Promise<void> {
       ? 'a slow write is acknowledged beside a later one'
       : 'an abandoned write is refused',
   )
+}
+
+/**
+ * The caller gives a write up, which its node sees, and goes on at another node. Both writes wait,
+ * and reach the log in either order.
+ */
+async function noticed(round: Round): Promise<void> {
+  const { site, slow, other, key } = round
+  const { dice, count } = site.world
+  const first = holdWrite(round)
+  let isGone = false
+  const late = put(round, slow, 'slow', {}, { ...ROOT, hasGivenUp: () => isGone })
+  await Promise.race([first.isHeld, late])
+  isGone = true
+  const second = holdWrite({ ...round, slow: other })
+  const later = put(round, other, 'later')
+  await Promise.race([second.isHeld, later])
+  for (const { release } of dice.shuffle([first, second])) {
+    await pause(dice.magnitude(1, 3000))
+    release()
+  }
+  await late
+  if ((await later) === null) return
+  if ((await etagOf(round)) === 'slow')
+    wrong('fence', `a write of ${key} whose caller has gone has won over a later one`)
+  count('a node sees the caller of a write go')
+}
+
+/** All nodes write one object at once, and one of them is slow. Before any other trouble all succeed. */
+async function concurrent(round: Round): Promise<void> {
+  const { site, slow, key } = round
+  const { isHeld, release } = holdWrite(round)
+  const late = put(round, slow, 'slow')
+  await Promise.race([isHeld, late])
+  const others = Promise.all(
+    [...site.nodes, ...site.nodes].map((node, at) => put(round, node, `${at}`)),
+  )
+  await pause(site.world.dice.pick([0, 50, slowMs(round)]))
+  release()
+  const isRefused = [await late, ...(await others)].includes(null)
+  if (isRefused && site.troubles === 1)
+    wrong('fence', `a concurrent write of ${key} is refused in a healthy cluster`)
+  if (!isRefused) site.world.count('concurrent writes all succeed')
 }
 
 function slowMs({ site }: Round): number {
@@ -107,11 +145,17 @@ function holdWrite({ site, slow: { host, app }, key }: Round) {
   return { isHeld, release }
 }
 
-function put({ site, key }: Round, node: ObjectNode, etag: string, condition: Condition = {}) {
+function put(
+  { site, key }: Round,
+  node: ObjectNode,
+  etag: string,
+  condition: Condition = {},
+  caller = WAITING,
+) {
   const size = site.world.dice.pick([1, 1, INLINE_BYTES_MAX + 1])
   const payload = { size, bytes: [Buffer.alloc(size)], digest: () => ({ size, etag }) }
   const request = { bucket, key, attributes: { headers: [] }, condition }
-  return at(site, node, ({ store }) => store.put(waitingAt(node), request, payload))
+  return at(site, node, ({ store }) => store.put(caller, request, payload))
 }
 
 /** Returns '' for an absent object, and null if the read fails. */

@@ -24,7 +24,6 @@ export class FakeHost implements Host {
     self: 1,
     isLeader: true,
     members: [{ memberId: 1, isReachable: true }],
-    departures: 0,
   }
   limits: HostSettings = {
     awayMs: 600_000,
@@ -44,6 +43,7 @@ export class FakeHost implements Host {
   beforeWrite: (() => void) | null = null
   ask: Host['ask'] = () => Promise.reject(new Error('no other member answers'))
   tell: Host['tell'] = (member, question) => this.ask(member, question)
+  readonly #level: number
   readonly #timeline = new Timeline()
   readonly #dice = new Dice(1)
 
@@ -61,8 +61,9 @@ export class FakeHost implements Host {
     accept: async () => {},
   }
 
-  constructor() {
-    this.machine.useLevel(FEATURE_LEVEL)
+  constructor(level = FEATURE_LEVEL) {
+    this.#level = level
+    this.machine.useLevel(level)
   }
 
   get catalog(): Catalog {
@@ -80,7 +81,7 @@ export class FakeHost implements Host {
     const restorer = this.machine.restorer()
     for (const piece of this.machine.pieces()) restorer.write(piece)
     this.machine = restorer.finish()
-    this.machine.useLevel(FEATURE_LEVEL)
+    this.machine.useLevel(this.#level)
   }
 
   /** Lets this much time pass on the monotonic clock. */

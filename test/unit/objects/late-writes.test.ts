@@ -9,12 +9,10 @@ import {
   CHANGES,
   type Change,
   decodeChange,
-  encodeChange,
 } from '../../../node/state/catalog/changes.ts'
 import { isFenced } from '../../../node/state/catalog/fences.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../../node/state/catalog/records.ts'
 import type { Caller } from '../../../objects/host.ts'
-import { momentOn } from '../../../objects/moment.ts'
 import { setLayout } from '../../../objects/native/layout-requests.ts'
 import { importObject } from '../../../objects/points/importing.ts'
 import { ObjectStore } from '../../../objects/store.ts'
@@ -25,11 +23,6 @@ const bucket = 'bucket'
 const key = 'a'
 const upload = 'a'.repeat(24)
 const attributes = { headers: [] }
-const waitingAt = (host: FakeHost, hasGivenUp = () => false): Caller => ({
-  ...ROOT,
-  since: momentOn(host),
-  hasGivenUp,
-})
 const LARGE = INLINE_BYTES_MAX + 1
 
 /** Writes the `round`th value. Round 1 is held back and retried, and round 2 follows. */
@@ -61,21 +54,21 @@ interface Kind {
   /** What the caller does after its retry. By default it writes the next value. */
   readonly next?: Write
   readonly before?: Write
-  /** The answer to the held write if the node misses the caller go. By default it is a 503. */
-  readonly unnoticed?: 'done'
+  /** Whether the held write counts as replaced at once. Any other gets a 503. */
+  readonly isReplaced?: true
 }
 
 const KINDS: Readonly<Record<string, Kind>> = {
-  putInline: { held: put(1), unnoticed: 'done' },
-  'putInline, then a delete': { held: put(1), next: remove, unnoticed: 'done' },
+  putInline: { held: put(1), isReplaced: true },
+  'putInline, then a delete': { held: put(1), next: remove },
   'putInline if absent, then a delete': {
     before: remove,
     held: put(1, key, { noneMatch: ['*'] }),
     next: remove,
   },
-  putBlob: { held: put(LARGE), unnoticed: 'done' },
-  'putBlob, then a delete': { held: put(LARGE), next: remove, unnoticed: 'done' },
-  delete: { held: remove, next: put(1), unnoticed: 'done' },
+  putBlob: { held: put(LARGE), isReplaced: true },
+  'putBlob, then a delete': { held: put(LARGE), next: remove },
+  delete: { held: remove, next: put(1), isReplaced: true },
   copy: {
     async held(store, caller) {
       const object = await sourceIn(store)
@@ -173,10 +166,7 @@ function visibleIn({ catalog }: FakeHost): string[] {
   )
 }
 
-for (const [
-  name,
-  { held, next = held, before, unnoticed = 'ServiceUnavailable' },
-] of Object.entries(KINDS)) {
+for (const [name, { held, next = held, before, isReplaced }] of Object.entries(KINDS)) {
   const [type] = name.split(/\W/)
 
   for (const isNoticed of [true, false])
@@ -194,16 +184,15 @@ for (const [
           return new Promise((answer) => (release = () => answer(write(operation))))
         }
       })
-      const late = held(
-        store,
-        waitingAt(host, () => hasGivenUp),
-        1,
-      ).catch(({ code }) => code)
+      const late = held(store, { ...ROOT, hasGivenUp: () => hasGivenUp }, 1).catch(
+        ({ code }) => code,
+      )
       await finish(host, isHeld)
       hasGivenUp = isNoticed
-      if (!isNoticed) await host.run(20_000)
+      await host.run(isNoticed ? 200 : 20_000)
       await finish(host, held(store, ROOT, 1))
       await finish(host, next(store, ROOT, 2))
+      if (!isNoticed) await host.run(3000)
       const expected = visibleIn(host)
       host.restart()
       release()
@@ -211,7 +200,7 @@ for (const [
       assert.equal(visibleIn(host), expected)
       assert.is(
         typeof code === 'string' ? code : 'done',
-        isNoticed ? 'ServiceUnavailable' : unnoticed,
+        isReplaced ? 'done' : 'ServiceUnavailable',
       )
     })
 
@@ -228,97 +217,6 @@ for (const [
     assert.equal(visibleIn(host), expected)
   })
 }
-
-/** Begins each write at its time, holds all back until 2.5 s, and applies them in this order. */
-async function whilePaused(...writes: [atMs: number, Write][]) {
-  const [host, store] = await open()
-  await host.run(1000)
-  const write = host.write.bind(host)
-  const startMs = host.nowMs()
-  const held = new Map<number, () => void>()
-  const answers = writes.map(async ([atMs, one], at) => {
-    await host.sleep(atMs)
-    host.write = (operation) =>
-      new Promise((answer) => held.set(at, () => answer(write(operation))))
-    return one(store, waitingAt(host), at + 1).then(
-      () => 'done',
-      ({ code }) => code,
-    )
-  })
-  await host.run(startMs + 2500 - host.nowMs())
-  host.write = write
-  for (const at of writes.keys()) held.get(at)?.()
-  const codes = await finish(host, Promise.all(answers))
-  return [...codes, host.catalog.summary(bucket, key)?.etag]
-}
-
-test('writes of one object that wait together for a paused leader all succeed', async () => {
-  assert.equal(await whilePaused([0, put(1)], [1, put(1)]), ['done', 'done', '2'])
-  assert.equal(await whilePaused([0, put(1)], [300, remove]), ['done', 'done', undefined])
-  // The second in the log began first, so it counts as replaced.
-  assert.equal(await whilePaused([2200, put(1)], [0, put(1)]), ['done', 'done', '1'])
-  const three = await whilePaused([0, put(1)], [400, put(1)], [1000, put(1)])
-  assert.equal(three, ['done', 'done', 'done', '3'])
-})
-
-test('a slow write is never taken for replaced by one that has seen the object', async () => {
-  const swap = put(1, key, { match: ['0'] })
-  assert.equal(await whilePaused([1, swap], [0, put(1)]), ['done', 'done', '2'])
-  assert.equal(await whilePaused([50, swap], [0, put(1)]), ['done', 'ServiceUnavailable', '1'])
-  assert.equal(await whilePaused([1000, swap], [0, swap]), ['done', 'PreconditionFailed', '1'])
-})
-
-test('a slow write never replaces what was begun after its request arrived', async () => {
-  const cases = [
-    // The upload stalls before its first attempt, at a node that has not seen the later write.
-    { stallMs: 8000, laterMs: 3000, heldMs: 3000 },
-    { stallMs: 0, laterMs: 100, heldMs: 20_000 },
-    // The machine is suspended, so its monotonic clock shows only the 3 s.
-    { stallMs: 0, laterMs: 0, heldMs: 3000, sleptMs: 60_000 },
-  ]
-  for (const { stallMs, laterMs, heldMs, sleptMs = 0 } of cases)
-    for (const later of [put(1), put(1, key, { match: ['0'] })]) {
-      const [host, store] = await open()
-      await host.run(1000)
-      const caller = waitingAt(host)
-      const { count: seen } = host.catalog.counter(KEYS.versions)
-      const write = host.write.bind(host)
-      host.write = (operation) => {
-        const { head, body } = decodeChange(operation) ?? (assert.unreachable() as never)
-        if (!('content' in head && head.content.etag === '1')) return write(operation)
-        host.write = write
-        return host.sleep(heldMs).then(() => write(encodeChange({ ...head, seen } as Change, body)))
-      }
-      const late = host.sleep(stallMs).then(() => put(1)(store, caller, 1))
-      await host.run(laterMs)
-      host.wallMs += sleptMs
-      await finish(host, later(store, ROOT, 2))
-      await finish(
-        host,
-        late.catch(() => {}),
-      )
-      assert.is(host.catalog.summary(bucket, key)?.etag, '2', `${[stallMs, laterMs, sleptMs]}`)
-    }
-})
-
-test('a slow write at a node that lags is stored, however long its upload took', async () => {
-  for (const uploadMs of [0, 20, 8000])
-    for (const write of [put(1), put(LARGE), put(1, key, { match: ['0'] }), remove]) {
-      const [host, store] = await open()
-      await host.run(1000)
-      const caller = waitingAt(host)
-      const send = host.write.bind(host)
-      host.write = (operation) => {
-        const { head, body } = decodeChange(operation) ?? (assert.unreachable() as never)
-        if (!isFenced(head)) return send(operation)
-        host.write = send
-        return host.sleep(2500).then(() => send(encodeChange({ ...head, seen: 0 }, body)))
-      }
-      await host.run(uploadMs)
-      await finish(host, write(store, caller, 1))
-      assert.is(host.catalog.summary(bucket, key)?.etag, write === remove ? undefined : '1')
-    }
-})
 
 test('each change that has a fence is tried, and each change of an object or bucket has one', () => {
   const fenced = CHANGE_TYPES.filter((type) => isFenced({ type } as Change))
@@ -339,22 +237,6 @@ test('each change that has a fence is tried, and each change of an object or buc
     CHANGE_TYPES.filter((type) => fieldsOf(type).has('bucket') && !fenced.includes(type)),
     ['createUpload', 'abortUpload'],
   )
-})
-
-test('all concurrent writers of one object succeed, each with a fence', async () => {
-  const [host, store] = await open()
-  const write = host.write.bind(host)
-  const fences = new Set<boolean>()
-  host.write = (operation) => {
-    fences.add('seen' in (decodeChange(operation)?.head ?? {}))
-    return host.sleep(5).then(() => write(operation))
-  }
-  const waiting = { ...ROOT, hasGivenUp: () => false }
-  const writes = Array.from({ length: 30 }, (_, round) =>
-    (round % 3 ? put(1) : remove)(store, waiting, round),
-  )
-  await finish(host, Promise.all(writes))
-  assert.equal([...fences], [true])
 })
 
 test.run()

@@ -34,6 +34,23 @@ export function splice(near: Duplex, far: Duplex, filter?: Duplex): void {
 }
 
 /**
+ * Joins a caller to an HTTP server. The end of the caller's requests is passed on, and the server
+ * decides whether that caller still waits. The end of the server's answers closes both.
+ */
+export function spliceHttp(caller: Duplex, server: Duplex): void {
+  const close = (): void => {
+    caller.destroy()
+    server.destroy()
+  }
+  if (caller.destroyed || server.destroyed) return close()
+  caller.allowHalfOpen = true
+  caller.on('error', close).once('close', close).once('finish', close).pipe(server)
+  // After a clean end the caller may still have bytes to take. Its `finish` then closes both.
+  server.on('error', close).once('close', () => server.readableEnded || close())
+  server.pipe(caller)
+}
+
+/**
  * Destroys a connection. One whose answer is incomplete is reset if it can be, because after an
  * orderly close the answer might look complete.
  */

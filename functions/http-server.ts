@@ -14,6 +14,7 @@ import {
 } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { allowHalfClosed, answerHalfClosed } from '../node/gateway/http/wire/half-close.ts'
 import { refusalOfUnparsed, UPGRADE_SETTINGS } from '../node/gateway/http/wire/incoming.ts'
 import { splitAuthority } from '../node/gateway/http/wire/request-target.ts'
 import type { Admission } from './admission.ts'
@@ -84,7 +85,12 @@ export class HttpServer {
       if (this.#admissionOf(socket)?.begin(incoming) !== false)
         parts.upgrade(incoming, socket, head)
     })
-    this.server.on('connection', (socket) => this.#admissionOf(socket)?.accept(socket))
+    allowHalfClosed(this.server)
+    this.server.on('connection', (socket) => {
+      // On a socket that it has accepted itself, Bun writes the head natively, past the probes.
+      answerHalfClosed(socket, !IS_BUN || this.isAdopted(socket))
+      this.#admissionOf(socket)?.accept(socket)
+    })
     this.server.on('clientError', (error, socket) => this.#unparsed(error, socket))
     this.server.on('timeout', (socket: Socket) => {
       if (!parts.keepsCallers || this.isAdopted(socket)) socket.destroy()
@@ -113,7 +119,6 @@ export class HttpServer {
 
   /** Serves a connection that was accepted elsewhere. */
   adopt(socket: Socket): void {
-    socket.allowHalfOpen = true
     if (IS_BUN) writeHeadsAsBytes(socket)
     const connection = this.#connectionOf(socket)
     connection.isAdopted = true

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { advice, onMachine, plain } from '../../base/pure/advice.ts'
-import { splice } from '../../base/streams.ts'
+import { spliceHttp } from '../../base/streams.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { findCluster, type Target } from '../../client/locate/find-cluster.ts'
 import { PROXY_PORTS, PROXY_SERVICES, type ProxyService } from '../../protocol/proxy.ts'
@@ -179,7 +179,7 @@ async function serve(
     // without a length would look complete. Deno cannot send a reset.
     if (!('Deno' in globalThis))
       stream.once('error', () => socket.destroyed || socket.resetAndDestroy())
-    return splice(socket, stream)
+    return spliceHttp(socket, stream)
   }
   const refusal = `no node takes this connection${service === 'apps' ? ': apps need a node with --functions' : ''}`
   const text = `raft-p2p proxy: ${pool.links.length > 0 ? refusal : pool.failure?.refusal ? plain(pool.problem) : 'no node is in reach'}\n`

@@ -21,6 +21,7 @@ import {
   type TlsOptions,
 } from 'node:tls'
 import { rememberVerdicts } from './access/resumed-tls.ts'
+import { allowHalfClosed, answerHalfClosed } from './http/wire/half-close.ts'
 
 const IS_BUN = 'Bun' in globalThis
 /** The start of the HTTP/2 connection preface. No request of HTTP/1.1 has this method. */
@@ -78,6 +79,7 @@ export function createPort(
     // Bun's HTTP server accepts and reads its connections natively, and has no ALPN. So a plain
     // server listens, and hands them over.
     const http = createHttpServer(settings).on('clientError', events.unparsed)
+    allowHalfClosed(http)
     const accept = sortWith(timedHttp1(http, settings))
     if (secure === null)
       return { listener: createServer({ noDelay: true, allowHalfOpen: true }, accept), http }
@@ -88,6 +90,7 @@ export function createPort(
     secure === null
       ? createHttpServer(settings)
       : (createHttpsServer({ ...settings, ...secure }) as Server)
+  allowHalfClosed(http)
   const event = secure === null ? 'connection' : 'secureConnection'
   const [serveHttp1] = http.listeners(event) as [(socket: Socket) => void]
   http.off(event, serveHttp1).on(event, sortWith(serveHttp1.bind(http)))
@@ -150,6 +153,8 @@ function sort(
 function handOver(socket: Socket, serveHttp1: (socket: Socket) => void): void {
   if (socket.destroyed) return
   socket.unshift(socket.read(socket.readableLength))
+  // Deno's TLS sockets send nothing once they have got a FIN.
+  answerHalfClosed(socket, !('Deno' in globalThis && 'encrypted' in socket))
   serveHttp1(socket)
   socket.resume()
 }

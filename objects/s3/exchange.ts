@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { TurnQueue } from '../../base/turn-queue.ts'
+import { hasGone } from '../../node/gateway/http/wire/half-close.ts'
 import { staleHeadersOf } from '../../protocol/objects.ts'
 import { ObjectError } from '../errors.ts'
 import type { StaleReads } from '../stale-reads.ts'
@@ -49,9 +50,8 @@ export class S3Exchange {
   }
 
   /** Whether the client has closed the connection without an answer. */
-  get isGivenUp(): boolean {
-    const { destroyed, readableEnded } = this.request.socket
-    return !this.#response.writableEnded && (destroyed || readableEnded)
+  async hasGivenUp(): Promise<boolean> {
+    return !this.#response.writableEnded && hasGone(this.request.socket)
   }
 
   /** Yields the body of the request. A caller that stops early can still answer. */

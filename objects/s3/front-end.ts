@@ -186,7 +186,7 @@ async function run(
   refuseUnsupported(headers)
   const body = exchange.body()
   const waiting = (known: Caller): Caller =>
-    isRead || known === ANONYMOUS ? known : { ...known, hasGivenUp: () => exchange.isGivenUp }
+    isRead || known === ANONYMOUS ? known : { ...known, hasGivenUp: () => exchange.hasGivenUp() }
   const systemPrefix = parts.workerdSystem?.()
   return operation({
     ...head,

@@ -34,7 +34,9 @@ export async function writeSlowly(site: Site, { node: slow }: Server): Promise<v
   for (let left = 3; left > 0; left--) await lagging(round())
 }
 
-/** The other write is acknowledged before the slow one begins, at a node that has not heard of it. */
+/**
+ * The other write is acknowledged before the slow one begins, at a node that has not heard of it.
+ */
 async function lagging(round: Round): Promise<void> {
   const { site, slow, other, key } = round
   const { leader, network, world } = site
@@ -111,7 +113,10 @@ async function noticed(round: Round): Promise<void> {
   count('a node sees the caller of a write go')
 }
 
-/** All nodes write one object at once, and one of them is slow. Before any other trouble all succeed. */
+/**
+ * All nodes write one object at once, and one of them is slow. Before any other trouble all
+ * succeed.
+ */
 async function concurrent(round: Round): Promise<void> {
   const { site, slow, key } = round
   const { isHeld, release } = holdWrite(round)

@@ -119,7 +119,9 @@ test('a prompt write makes no linearizable read', async () => {
   assert.equal([slow.attempts, slow.reads], [1, 0])
 })
 
-/** Makes both nodes wait until `endMs`, as a paused leader does, or a disk that stalls only writes. */
+/**
+ * Makes both nodes wait until `endMs`, as a paused leader does, or a disk that stalls only writes.
+ */
 const STALLS: Record<string, (node: TestNode, leftMs: number) => void> = {
   leader: (node, leftMs) => Object.assign(node, { delaysMs: [leftMs], readMs: leftMs - 105 }),
   disk: (node, leftMs) => Object.assign(node, { delaysMs: [leftMs] }),

@@ -69,7 +69,7 @@ test('a request in two pieces is read whole, wherever it is cut', async () => {
 test('a client that goes gives up its request', async () => {
   const { service, port } = await openLab()
   service.holding = true
-  for (const [before, leave] of (['end', 'resetAndDestroy'] as const).entries()) {
+  for (const [before, leave] of (['destroy', 'resetAndDestroy'] as const).entries()) {
     const wire = new Wire(port)
     wire.send(requestOf('GET /v1/kv/a'))
     await eventually('the read', () => service.held.length > before)

@@ -8,7 +8,7 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Shares } from '../../base/pure/shares.ts'
-import { splice, takeHead } from '../../base/streams.ts'
+import { spliceHttp, takeHead } from '../../base/streams.ts'
 import { VISITOR_PROTOCOL, VISITORS_MAX } from '../../node/transport/member-streams.ts'
 import { domainMark, type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
@@ -61,7 +61,7 @@ export class AppConnections {
       )
       if (host === null) return void stream.destroy()
       stream.write(ACCEPTED)
-      splice(stream, host)
+      spliceHttp(stream, host)
     })
   }
 

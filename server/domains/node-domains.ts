@@ -8,7 +8,7 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { TLSSocket } from 'node:tls'
 import { descriptorLimit } from '../../base/descriptor-limit.ts'
-import { splice } from '../../base/streams.ts'
+import { spliceHttp } from '../../base/streams.ts'
 import type { Feature } from '../../node/features.ts'
 import { httpsSlots } from '../../node/gateway/descriptors.ts'
 import { listenOnFirst } from '../../node/local/listen.ts'
@@ -168,7 +168,7 @@ export class NodeDomains implements Feature {
       .filter((one) => one.name !== name && one.domain.kind === 'app' && one.domain.to === to)
       .map((one) => one.name)
     const host = await this.#parts.apps.open(to, `${socket.remoteAddress}`, [name, ...others])
-    if (host !== null) return splice(socket.setKeepAlive(true, 60_000), host)
+    if (host !== null) return spliceHttp(socket.setKeepAlive(true, 60_000), host)
     socket.resume().end(NO_APP)
     setTimeout(() => socket.destroy(), LINGER_MS).unref()
   }

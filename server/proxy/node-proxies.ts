@@ -16,7 +16,7 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { integer } from '../../base/pure/shapes.ts'
-import { splice, takeHead, takeHttpHead } from '../../base/streams.ts'
+import { spliceHttp, takeHead, takeHttpHead } from '../../base/streams.ts'
 import { HEAD_BYTES_MAX, refuseOn } from '../../functions/http-server.ts'
 import type { Feature } from '../../node/features.ts'
 import { type Caller, whyExpired } from '../../node/gateway/access/access.ts'
@@ -166,7 +166,7 @@ export class NodeProxies implements Feature {
     const far = dial ? await dial(link).catch(() => null) : null
     if (far === null) return void stream.destroy()
     stream.write(ACCEPTED)
-    splice(stream, far)
+    spliceHttp(stream, far)
   }
 
   /**
@@ -183,7 +183,7 @@ export class NodeProxies implements Feature {
     const name = volumes.names.find((one) => host === `${one}.localhost` && !volumes.hasApp(one))
     if (name === undefined) {
       const far = await toApps(link).catch(() => null)
-      return far ? splice(stream, far) : refuseOn(stream, 503, NO_HOST)
+      return far ? spliceHttp(stream, far) : refuseOn(stream, 503, NO_HOST)
     }
     if (limitedUserOf(link)?.mayRead(rangeOf(toBytes(callerPrefixOf(name)))) === false)
       return refuseOn(stream, 403, needsCallGrant(name))

@@ -12,6 +12,8 @@ import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises'
 
+const IS_DENO = 'Deno' in globalThis
+const CUT = Object.assign(new Error('the request was cut'), { code: 'HPE_INVALID_EOF_STATE' })
 const HEAD_PROBES = Array.from('HTTP/1.1 ', (character) => Buffer.from(character))
 const CHUNK_PROBE = Buffer.from('0')
 /** The silence before each probe. Each proxy on the way needs two probes to notice a reset. */
@@ -62,6 +64,8 @@ async function probe(socket: Socket, proved: () => void): Promise<void> {
     // An upgraded connection has no response, and its protocol decides what a FIN means.
     const response = (socket as { _httpMessage?: Response | null })._httpMessage
     if (!socket.writable || !response) return
+    // Deno's parser does not report a request that was cut.
+    if (IS_DENO && !response.req.complete) return void socket.emit('error', CUT)
     isBusy = socket.bytesWritten !== bytesWritten || socket.writableLength > 0
     if (isBusy) continue
     if (count === PAUSES_MS.length) return void socket.destroy()
@@ -104,7 +108,7 @@ class EarlyHead {
   }
 
   next(response: ServerResponse): Buffer {
-    if (this.#sentBytes === 0 && 'Deno' in globalThis) endCorked(response)
+    if (this.#sentBytes === 0 && IS_DENO) endCorked(response)
     return HEAD_PROBES[this.#sentBytes++] as Buffer
   }
 }

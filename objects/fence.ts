@@ -38,11 +38,11 @@ const RECENT_MS = 2000
 /** Of many concurrent changes of one row that all must be applied, one succeeds in each round. */
 const ATTEMPTS_MAX = 100
 
-type Writer = Pick<Caller, 'enclose' | 'hasGivenUp'>
+type Writer = Pick<Caller, 'enclose' | 'hasGivenUp' | 'fenceIfEnded'>
 
 export async function writeFenced(
   host: Host,
-  { enclose, hasGivenUp }: Writer,
+  { enclose, hasGivenUp, fenceIfEnded }: Writer,
   change: Change,
   inline?: Uint8Array,
 ): Promise<Outcome[]> {
@@ -57,6 +57,8 @@ export async function writeFenced(
     // If the caller still waits after `seen` was read, all its later writes get higher versions, so
     // the fence protects them.
     if (await hasGivenUp?.()) break
+    const fixed = fenceIfEnded?.() ?? null
+    if (fixed !== null) return send({ ...change, seen: fixed })
     const outcomes = await fence.during(send({ ...change, seen }))
     if (outcomes[0] !== 'overtaken') return outcomes
     const outcome = await fence.review()
@@ -143,6 +145,6 @@ class Fence {
   }
 }
 
-function versionOf(catalog: Catalog): number {
+export function versionOf(catalog: Catalog): number {
   return catalog.counter(KEYS.versions).count
 }

@@ -246,6 +246,12 @@ export interface Caller {
    * caller without it waits for every outcome.
    */
   readonly hasGivenUp?: (() => boolean | Promise<boolean>) | undefined
+  /**
+   * Once the caller has closed its sending side, returns the catalog's version from when its
+   * request began, and before that null. Such a caller may have gone, however long it seems to
+   * wait.
+   */
+  readonly fenceIfEnded?: (() => number | null) | undefined
 }
 
 export const ANONYMOUS: Caller = { rights: () => ({ read: [], write: [] }) }

@@ -91,6 +91,8 @@ const SERVICE_ADDRESS = {
   absent: null,
 } as const
 
+const ACCESS = choice<AccessSetting>(...ACCESS_SETTINGS)
+
 /**
  * All options of a node but its topic, in the order of `--help`. Each is a flag, an environment
  * variable and a key of the `--config` file.
@@ -226,7 +228,9 @@ const OPTIONS = {
   access: {
     flag: 'access',
     heading: 'TLS and access',
-    ...choice<AccessSetting>(...ACCESS_SETTINGS),
+    ...ACCESS,
+    // The configuration or the kept flags of a node may hold this value of 0.7.0.
+    read: (given: string) => ACCESS.read(given === 'certificates' ? 'strict' : given),
     takes: 'LEVEL',
     absent: null,
     help: "open: local programs of the node's OS user need no token. The default is strict",

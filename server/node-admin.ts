@@ -22,7 +22,8 @@ export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIO
   return {
     async token({ role = 'write' }) {
       const { tokens, epoch } = node.tokens()
-      return { role, epoch, token: tokens[role] }
+      // Without `isStrict`, a host of 0.7.0 would give its apps the write token.
+      return { role, epoch, token: tokens[role], isStrict: true }
     },
     flags: async ({ shared }) =>
       shared === true ? { shared: node.sharedFlags() } : [...node.flags],

@@ -14,6 +14,7 @@ import {
   switchFlag,
   textFlag,
   UsageError,
+  warn,
 } from '../command.ts'
 import { durationOf, OPERATOR, openClient, timeoutOf, withClient } from '../connect/with-client.ts'
 import { wholeNumber } from '../output/words.ts'
@@ -83,7 +84,14 @@ export function changeMember(operation: changes.MemberOperationName): Run {
     const mayRevoke = operation === 'remove' || operation === 'replace'
     return withRevocation(invocation, mayRevoke, async (client, view) => {
       const { code, result } = await changes.makeMemberChange(client, { change, options }, view)
-      return { code, revoked: result.revoked === true }
+      // A node of 0.7.0 does not say whether it has revoked, and does so only for `remove`.
+      const revoked = result.revoked ?? (operation === 'remove' && change.revoke)
+      if (change.revoke && !revoked)
+        warn(
+          invocation.io,
+          advice`the node is too old to revoke the secret with a replacement. Run: ${onCluster('token rotate --revoke')}`,
+        )
+      return { code, revoked }
     })
   }
 }

@@ -57,7 +57,11 @@ export async function openClient(target: ClientTarget): Promise<Client> {
   const options = { tls, timeoutMs, followLeader: followLeader ?? true, operator, [PATIENT]: true }
   if (token !== null) return connect(urls, { ...options, token }, target.local, target.finder)
   const topic = (await proof?.()) ?? null
-  if (topic === null) return connect(urls, options)
+  if (topic === null) {
+    // A node of this user may listen there under another name, such as `localhost`.
+    const { writePassAt } = await import('../../client/locate/program-target.ts')
+    return connect(urls, options, { onlyWithPass: [], passAt: writePassAt })
+  }
   return connect(urls, { ...options, topic, role }, undefined, target.finder)
 }
 

@@ -6,6 +6,7 @@
 
 import { createHash } from 'node:crypto'
 import { advice, onCluster } from '../../base/pure/advice.ts'
+import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, Snapshot } from '../../client/client.ts'
 import { findCluster } from '../../client/locate/find-cluster.ts'
 import { RaftError } from '../../protocol/errors.ts'
@@ -73,6 +74,7 @@ async function hasOtherBuckets(
 ): Promise<boolean> {
   try {
     const { buckets = 0 } = (await client.status()).objects ?? {}
+    if (buckets > 0 && !hasAssets) await requireNoAssets(client)
     return buckets > (hasAssets ? 1 : 0)
   } catch (error) {
     if (!(error instanceof RaftError)) throw error
@@ -82,6 +84,19 @@ async function hasOtherBuckets(
     )
     return false
   }
+}
+
+/** Throws if the node has left out assets without saying so, as one of 0.7.0 does. */
+async function requireNoAssets(client: Client): Promise<void> {
+  const { version } = await client.status()
+  if (!/^0\.7\./.test(version)) return
+  const buckets = await callAdmin(client, 'buckets.list', {})
+  if (buckets.some(({ appPart, objects }) => appPart === 'assets' && objects !== 0))
+    throw new CommandError(
+      'unsupported',
+      'this node is older than the command, so the snapshot would lack the assets of large sites',
+      'Restart the node with this version, or save the snapshot with the command of its version',
+    )
 }
 
 /**

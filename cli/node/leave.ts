@@ -45,7 +45,7 @@ export const leave: Run = async (invocation) => {
     ...volumeLines(status),
     ...(service === null ? [] : [advice`Its service idles until: ${service} uninstall`]),
     ...linesOf(LEAVING_LOSSES),
-    `The content of files and the restore points stay in ${path} or its --objects-dir, unencrypted. Before you give this machine away, delete them, and each copy of the topic that you have made.`,
+    `The content of files and the restore points stay in ${path} or its --objects-dir, unencrypted. Before you give this machine away, delete them, each copy of the topic that you have made, and each service of \`run\`, which may hold the topic or a token.`,
     advice`If somebody may have copied the secret, or could recover deleted files from this disk, also run on another member: ${onMachine('a member', 'token rotate --revoke')}`,
   ]
   const what = [

@@ -52,7 +52,11 @@ export class GroupedDeletes {
     const callers: Caller[] = []
     const hasGivenUp = async (): Promise<boolean> =>
       (await Promise.all(callers.map((one) => one.hasGivenUp?.()))).includes(true)
-    const all = { ...caller, hasGivenUp }
+    const fenceIfEnded = (): number | null => {
+      const fences = callers.flatMap((one) => one.fenceIfEnded?.() ?? [])
+      return fences.length === 0 ? null : Math.min(...fences)
+    }
+    const all = { ...caller, hasGivenUp, fenceIfEnded }
     const outcomes = this.#store.host
       .sleep(GATHER_MS)
       .finally(() => this.#open.delete(caller.rights))

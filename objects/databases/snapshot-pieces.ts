@@ -145,7 +145,7 @@ export class SnapshotUpload {
     const store = this.#store
     const part = { ...this.#path, number }
     // A piece also serves the next attempt, so it is stored even if workerd has given this one up.
-    const caller = { ...this.#caller, hasGivenUp: undefined }
+    const caller = { ...this.#caller, hasGivenUp: undefined, fenceIfEnded: undefined }
     const content = { size: bytes.length, etag: digest, modifiedMs: store.timestamp() }
     return store.transfers.write(
       part,

@@ -11,6 +11,7 @@ import { FOREIGN_PAGE, isFromForeignPage } from '../../protocol/proxy.ts'
 import type { GroupedDeletes } from '../databases/grouped-deletes.ts'
 import type { LogMerger } from '../databases/log-merger.ts'
 import { errorOfOutcome, ObjectError } from '../errors.ts'
+import { versionOf } from '../fence.ts'
 import { ANONYMOUS, type Caller } from '../host.ts'
 import { allowedBy, allowedFor, StaleReads } from '../stale-reads.ts'
 import type { OpenObject } from '../store.ts'
@@ -149,6 +150,7 @@ async function run(
   const addressing = parts.addressing(exchange.request.socket)
   const head = parseHead(exchange.request, addressing)
   const isRead = head.method === 'GET' || head.method === 'HEAD'
+  const begun = isRead ? 0 : await parts.store.host.read(versionOf)
   let reader = ANONYMOUS
   // The databases of apps must never be read stale (rule 71). Their requests come through the port
   // that has `workerdLogs`.
@@ -186,7 +188,13 @@ async function run(
   refuseUnsupported(headers)
   const body = exchange.body()
   const waiting = (known: Caller): Caller =>
-    isRead || known === ANONYMOUS ? known : { ...known, hasGivenUp: () => exchange.hasGivenUp() }
+    isRead || known === ANONYMOUS
+      ? known
+      : {
+          ...known,
+          hasGivenUp: () => exchange.hasGivenUp(),
+          fenceIfEnded: () => (exchange.request.socket.readableEnded ? begun : null),
+        }
   const systemPrefix = parts.workerdSystem?.()
   return operation({
     ...head,

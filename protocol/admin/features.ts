@@ -24,7 +24,7 @@ export const NODE_OPERATIONS = {
     summary: 'a client token',
     command: 'token show',
     args: { role: optional(words(['read', 'write', 'admin'])) },
-    result: object({ role: TEXT, epoch: WHOLE, token: TEXT }),
+    result: object({ role: TEXT, epoch: WHOLE, token: TEXT, isStrict: optional(FLAG) }),
   },
   flags: {
     ...ADMIN_READ,

@@ -15,9 +15,9 @@ export interface ShellLab extends Lab {
   readonly client: Client
 }
 
-export async function openShellLab(timeoutMs = 5000): Promise<ShellLab> {
+export async function openShellLab(timeoutMs = 5000, token?: string): Promise<ShellLab> {
   const lab = await openLab()
-  const client = await connect(`ws://127.0.0.1:${lab.port}`, { timeoutMs })
+  const client = await connect(`ws://127.0.0.1:${lab.port}`, { timeoutMs, token })
   clients.push(client)
   return { ...lab, client }
 }

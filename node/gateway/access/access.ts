@@ -8,7 +8,7 @@
 
 import { hash, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { advice, onCluster, onMachine } from '../../../base/pure/advice.ts'
+import { advice, onCluster, onMachine, plain } from '../../../base/pure/advice.ts'
 import { isLoopbackHost } from '../../../base/pure/loopback.ts'
 import { type ErrorBody, errorBody, TOKEN_SUBPROTOCOL_PREFIX } from '../../../protocol/protocol.ts'
 import { CLIENT_ROLES, type ClientRole } from '../../../protocol/secure/client-hello.ts'
@@ -72,8 +72,9 @@ export const TOKEN_EXPIRED =
 export const USER_REVOKED =
   'this user was revoked or removed, or its token, password or role has changed'
 
-export const NO_SUCH_NAME =
-  'no user has the common name of this client certificate: add one with `raft-p2p user add NAME --write PREFIX`'
+export const NO_SUCH_NAME = plain(
+  advice`no user has the common name of this client certificate. To add one: ${onCluster('user add NAME --write PREFIX')}`,
+)
 
 export const ACCESS_CLOSED = 'this cluster now needs a token of local programs too'
 

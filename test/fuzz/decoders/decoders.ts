@@ -236,6 +236,11 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/state/catalog/fallbacks.ts#isRetained': 'looks at the catalog',
   'node/state/catalog/fences.ts#isFenced': 'looks at the type of a decoded change',
   'node/state/catalog/fences.ts#isOvertaken': 'looks at the catalog',
+  'node/state/catalog/fences.ts#isSuperseded': 'looks at the catalog',
+  'client/connection/addresses.ts#isExposed': 'looks at a URL that clientUrl has checked',
+  'diagnosis/apps.ts#isPublicApp': 'looks at a status',
+  'functions/store/record.ts#isPrivate': 'tests three fields of a record',
+  'protocol/own-keys.ts#isWide': 'compares the ends of two ranges',
   'objects/databases/format.ts#ContentReader':
     'is asynchronous; database-logs.test.ts damages its input',
   'cli/d1/import.ts': 'decodes UTF-8, and reports an error with its line',

@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { accessOf } from '../../../functions/serving/access.ts'
 import { replacedBy } from '../../../functions/store/record.ts'
 import { presentOf } from '../../../functions/store/versions.ts'
-import { FEATURE_LEVEL } from '../../../node/members/feature-level.ts'
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '../../../node/members/feature-level.ts'
 import { BUCKET, FAR_CRON, LONG_VALUE, REPLACED } from '../../fixtures/v6/contents.ts'
 import { pointsOf } from '../../fixtures/writing.ts'
 import { cleanUp, eventually } from '../../support/process/harness.ts'
@@ -26,7 +26,7 @@ test('a data directory serves its site, server and Workflows, with strict access
   const { clusterId, backup, featureLevel } = await adminStatusOf(node)
   assert.equal(
     [clusterId, backup?.cron, featureLevel],
-    [expected.clusterId, FAR_CRON, FEATURE_LEVEL],
+    [expected.clusterId, FAR_CRON, FEATURE_LEVEL_MIN],
   )
   // The schedule may have added a point since the start.
   assert.equal((await pointsOf(node)).slice(0, 1), expected.points)

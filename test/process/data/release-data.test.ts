@@ -48,7 +48,11 @@ function unpacked(format: number) {
   }
 }
 
-async function checkServed(node: NodeProcess, keys: Map<string, string>, level = FEATURE_LEVEL): Promise<void> {
+async function checkServed(
+  node: NodeProcess,
+  keys: Map<string, string>,
+  level = FEATURE_LEVEL,
+): Promise<void> {
   assert.equal(await list(await node.ready(), 'key'), keys)
   await eventually(`level ${level}`, async () => (await node.status()).featureLevel === level)
 }

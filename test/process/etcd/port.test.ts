@@ -70,7 +70,7 @@ async function checkCertificates(node: NodeProcess, authorities: string): Promis
   assert.equal(resumed, [0, 3, 3, 3], node.options.runtime)
   writeFileSync(authorities, CERTIFICATE)
   await node.running.waitForEvent('certificate.renewed')
-  assert.equal(await codes(), [3, 3, 3, 7])
+  assert.equal(await codes(), [3, 3, 3, 0])
 }
 
 async function check(runtime: RuntimeName, isTls: boolean): Promise<void> {

@@ -28,7 +28,9 @@ const STRANGERS = ['local', 'tunnel', 'lan', 'wrong'] as const
 const CALLERS = [...STRANGERS, 'user', 'read', 'write', 'admin'] as const
 type Name = (typeof CALLERS)[number]
 
-/** `local` and `tunnel` run as the node's OS user. `user` may write `own/` and the bucket `photos`. */
+/**
+ * `local` and `tunnel` run as the node's OS user. `user` may write `own/` and the bucket `photos`.
+ */
 const TABLE = {
   'health and the page': CALLERS,
   'read own/': ['user', 'read', 'write', 'admin'],
@@ -179,6 +181,10 @@ networked('a delete of all keys with the admin token leaves the app', async () =
   assert.is((await send(callers.admin, 7700, 'GET /v1/kv/other')).status, 404)
   assert.ok(await isOk(callers.admin, 7700, 'GET /v1/kv/functions/visits'))
   assert.ok(await isOk(callers.local, 7790, 'GET /fn/visits/'))
+})
+
+networked('a command finds the token of its local node also by the name localhost', async () => {
+  assert.match(await said('put a 1 --connect ws://localhost:7700'), 'OK')
 })
 
 networked('the first data brings the first restore point', () =>

@@ -17,7 +17,7 @@ import type { ObjectNode } from './object-node.ts'
 import { chunksOf, type Download } from './oracle.ts'
 import type { Site } from './site.ts'
 
-export const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }) }
+export const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 export const BUCKET = 'bucket'
 const bucket = BUCKET
 const attributes = { headers: [] }

@@ -28,6 +28,7 @@ async function using(body: (db: Client, node: LocalNode) => Promise<void>): Prom
       lan: false,
       local: false,
       maxValueBytes: 1000,
+      access: 'open',
     },
     { machine: new Counter(), log: createLog({ format: 'json', level: 'error', write: () => {} }) },
   )

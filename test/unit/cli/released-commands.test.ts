@@ -129,7 +129,7 @@ const MEANINGS: Readonly<Record<string, string>> = {
 const REFUSED = [
   ...['alerts test --after 1s', 'domain remove a --app a', 'functions set f K v --bytes'],
   ...['bucket create a --dry-run', 'layout drain 1 --zone a', 'members add 3 --lose-data'],
-  ...['members remove 3 --with 4', 'members replace 3 --revoke', 'token --revoke'],
+  ...['members remove 3 --with 4', 'members promote 3 --revoke', 'token --revoke'],
   ...['undo app a --missing-only', 'user remove a --read a', 'points take --dry-run'],
   'user add a --write --yes',
 ]

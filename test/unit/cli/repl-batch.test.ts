@@ -1,6 +1,8 @@
 /** The shell without a terminal: commands from stdin, results, and exit codes. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { TOKENS } from '../../support/gateway-lab.ts'
 import { batch, closeShellLabs, openShellLab } from '../../support/shell-lab.ts'
 import { eventually } from '../../support/wait.ts'
 
@@ -45,7 +47,7 @@ shell('puts, gets, lists and deletes, in any case', async () => {
 })
 
 shell('a list without a prefix hides internal keys, and says so', async () => {
-  const lab = await openShellLab()
+  const lab = await openShellLab(undefined, TOKENS.admin)
   const odd = Buffer.from('lock/\xff\xff', 'latin1')
   const keys = ['a', 'functions/f', 'lock/a/1', 'lock/b/2', odd, 'lock0', 'schedule/s', 'z']
   await lab.client.putMany(keys.map((key) => ({ key, value: 'v' })))

@@ -1,8 +1,10 @@
 /** Work that races with the sleep of a function's instances, on a real registry. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Registry, STAGES } from '../../../functions/workerd/cluster/registry.ts'
 import { Rest } from '../../../functions/workerd/cluster/rest.ts'
+import { TOKENS } from '../../support/gateway-lab.ts'
 import { closeShellLabs, openShellLab } from '../../support/shell-lab.ts'
 
 test.after.each(closeShellLabs)
@@ -10,7 +12,7 @@ test.after.each(closeShellLabs)
 /** The work arrives just before this call of the host that puts all to sleep, or after the last. */
 for (const moment of ['getItem', 'txn', 'end'] as const) {
   test(`all instances stop or none does, with work before ${moment}`, async () => {
-    const { client } = await openShellLab()
+    const { client } = await openShellLab(undefined, TOKENS.admin)
     const { lease } = await client.grantLease(60_000)
     const registry = new Registry(() => client, 'key')
     const stopped = [] as number[]

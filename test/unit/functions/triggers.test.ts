@@ -3,7 +3,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Client, connect } from '../../../client/node.ts'
 import { followTriggers } from '../../../functions/host/triggers.ts'
-import { closeLabs, type Lab, openLab } from '../../support/gateway-lab.ts'
+import { closeLabs, type Lab, openLab, TOKENS } from '../../support/gateway-lab.ts'
 import { eventually } from '../../support/wait.ts'
 
 const PLACE = 'functions/f/place'
@@ -14,7 +14,7 @@ let lab: Lab
 test.before.each(async () => {
   lab = await openLab()
   lab.service.machine.configure({ historyBytes: 200_000 })
-  db = await connect(`ws://127.0.0.1:${lab.port}`)
+  db = await connect(`ws://127.0.0.1:${lab.port}`, { token: TOKENS.admin })
 })
 test.after.each(() => db.end().then(closeLabs))
 

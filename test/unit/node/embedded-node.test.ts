@@ -112,6 +112,7 @@ embedded('an option is a value or what its flag takes', async () => {
     heartbeatMs: '50ms',
     listen: { host: '127.0.0.1', port: 0 },
     maxStateBytes: 2 ** 20,
+    access: 'open' as const,
   }
   const node = await createNode({ ...OPTIONS, ...options, data }, { log: false })
   nodes.push(node)

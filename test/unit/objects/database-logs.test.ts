@@ -29,7 +29,7 @@ const bucket = 'fn-shop'
 const FOLDER = 'v1/do/class/object/'
 const PAGE = 512
 const PAGES = 300
-const caller = { rights: () => ({ read: [''], write: [''] }) }
+const caller = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 const keyOf = (end: number) =>
   `${FOLDER}log/ze/${' abc'[end.toString(16).length]}${end.toString(16)}`
 const apply = (replay: Replay, key: string, content: Buffer[]) =>

@@ -13,7 +13,7 @@ const PIECE = 512 * 1024
 const DATABASE = createHash('shake128', { outputLength: 12 * PIECE + 100 }).digest()
 const PACKED = gzipSync(DATABASE, { level: 0 })
 const bucket = 'fn-shop'
-const caller = { rights: () => ({ read: [''], write: [''] }) }
+const caller = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 const pathOf = (name: string) => ({ bucket, key: `v1/do/class/object/snapshot/${name}` })
 
 async function open() {

@@ -10,7 +10,7 @@ import { ObjectStore } from '../../../objects/store.ts'
 import { FakeHost } from './fake-host.ts'
 
 const bucket = 'fn-shop'
-const caller = { rights: () => ({ read: [''], write: [''] }) }
+const caller = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 type Files = Record<string, Buffer | string>
 
 const owner = (node: string, epoch = 1, from = epoch): Files => ({
@@ -32,7 +32,7 @@ const EMPTIED = { ...snapshot(3, 1), ...deletion(3) }
 
 async function open() {
   const host = new FakeHost()
-  host.sleep = async () => {}
+  host.sleep = () => new Promise((resolve) => setImmediate(resolve))
   const store = new ObjectStore(host)
   await store.createBucket(caller, bucket, {})
   const put = async (prefix: string, files: Files, by: object = {}) => {

@@ -2,6 +2,7 @@
  * An abandoned request changes nothing later (rule 65). Each kind of write is held back, its caller
  * retries and goes on, the state is restarted from a snapshot, and the write is released.
  */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
@@ -12,13 +13,14 @@ import {
 } from '../../../node/state/catalog/changes.ts'
 import { isFenced } from '../../../node/state/catalog/fences.ts'
 import { INLINE_BYTES_MAX, KEYS } from '../../../node/state/catalog/records.ts'
+import { versionOf } from '../../../objects/fence.ts'
 import type { Caller } from '../../../objects/host.ts'
 import { setLayout } from '../../../objects/native/layout-requests.ts'
 import { importObject } from '../../../objects/points/importing.ts'
 import { ObjectStore } from '../../../objects/store.ts'
 import { FakeHost } from './fake-host.ts'
 
-const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }) }
+const ROOT: Caller = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 const bucket = 'bucket'
 const key = 'a'
 const upload = 'a'.repeat(24)
@@ -203,6 +205,21 @@ for (const [name, { held, next = held, before, isReplaced }] of Object.entries(K
         isReplaced ? 'done' : 'ServiceUnavailable',
       )
     })
+
+  test(`${name} is of a caller that has sent its FIN, and still seems to wait`, async () => {
+    const [host, store] = await open()
+    await before?.(store, ROOT, 0)
+    const begun = await host.read(versionOf)
+    await finish(host, held(store, ROOT, 1))
+    await finish(host, next(store, ROOT, 2))
+    const expected = visibleIn(host)
+    const ended = { ...ROOT, hasGivenUp: () => false, fenceIfEnded: () => begun }
+    await finish(
+      host,
+      held(store, ended, 1).catch(() => {}),
+    )
+    assert.equal(visibleIn(host), expected)
+  })
 
   test(`${name} is held before the node works on it`, async () => {
     const [host, store] = await open()

@@ -5,7 +5,7 @@ import type { BucketSettings } from '../../../node/state/catalog/records.ts'
 import { gather, ObjectStore } from '../../../objects/store.ts'
 import { FakeHost } from './fake-host.ts'
 
-const ROOT = { rights: () => ({ read: [''], write: [''] }) }
+const ROOT = { rights: () => ({ read: [''], write: [''] }), isAdmin: () => true }
 const outcomeOf = (call: Promise<unknown>) =>
   call.then(
     () => 'done',

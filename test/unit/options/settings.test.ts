@@ -118,4 +118,10 @@ settings('a size ends auto, also for a later return to the default size', () => 
   assert.equal(marks, [false, false, true, true, true])
 })
 
+settings('a cluster that has stored access=certificates can still change its settings', () => {
+  const present = { ...PRESENT, access: 'certificates' }
+  assert.equal(readSettings({ 'max-voters': 7 }, present), { maxVoters: 7 })
+  assert.equal(readSettings({ access: 'certificates' }, present), { access: 'strict' })
+})
+
 settings.run()

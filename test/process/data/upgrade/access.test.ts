@@ -62,7 +62,8 @@ released('doctor names who will be refused, and the library goes on by itself', 
     assert.match((await curl()).text, 'config set access=open')
     assert.is((await accessCheck()).result, 'ok')
     for (const db of programs) await db.increment('key')
-    for (const { value } of await Promise.all(watches)) assert.is(Buffer.from(value.key).toString(), 'key')
+    for (const { value } of await Promise.all(watches))
+      assert.is(Buffer.from(value.key).toString(), 'key')
     await wide()
   } finally {
     for (const db of programs) db.close()

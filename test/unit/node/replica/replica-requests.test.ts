@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PeerFrame } from '../../../../node/frames.ts'
 import { encodeChangeRequest } from '../../../../node/members/change-request.ts'
+import { FEATURE_LEVEL } from '../../../../node/members/feature-level.ts'
 import { encodeCommandBatch } from '../../../../node/state/command-batch.ts'
 import { OPERATIONS } from '../../../../protocol/protocol.ts'
 import {
@@ -57,7 +58,7 @@ forwarding('an operation that older members do not know waits for its feature le
   const { cluster, leader, follower, session } = start()
   // The follower runs a newer version than the leader, which would take the operation for a
   // malformed one.
-  follower.machine.levelOf = () => 8
+  follower.machine.levelOf = () => FEATURE_LEVEL + 1
   const write = put({ session, sequence: 1 }, 'k', 'v')
   const { raft } = leader.replica
   const { lastIndex } = raft.log
@@ -65,7 +66,7 @@ forwarding('an operation that older members do not know waits for its feature le
   assert.equal(errorOf(cluster.answerOf(follower, 2)), { code: 'unsupported', maybeApplied: false })
   assert.is(raft.log.lastIndex, lastIndex, 'the leader never appended it')
   const options = { ifIndex: null, reason: 'raised' }
-  raft.changeConfiguration(-1, [{ type: 'featureLevel', level: 8 }], options)
+  raft.changeConfiguration(-1, [{ type: 'featureLevel', level: FEATURE_LEVEL + 1 }], options)
   cluster.tick(5)
   follower.replica.request(3, write)
   assert.equal(outcomeOf(cluster.answerOf(follower, 3)), { status: 'done', succeeded: true })
@@ -75,7 +76,7 @@ forwarding(
   'a node that may not have heard of the feature level yet lets the client try again',
   () => {
     const { cluster, leader, follower, session } = start()
-    follower.machine.levelOf = () => 8
+    follower.machine.levelOf = () => FEATURE_LEVEL + 1
     follower.replica.linkClosed(leader.peer)
     follower.replica.raft.step(leader.peer, { type: 'resigned', term: leader.replica.raft.term })
     follower.replica.request(2, put({ session, sequence: 1 }, 'k', 'v'))

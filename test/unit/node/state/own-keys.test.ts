@@ -39,7 +39,7 @@ const keysOf = (machine: KvMachine) =>
 test('a range deletes what the model says, and counts just that', () => {
   const bound = fc.constantFrom(...BOUNDS)
   const way = fc.constantFrom('range', 'transaction', 'etcd')
-  fc.assert(
+  return fc.assert(
     fc.property(bound, fc.option(bound), way, fc.constantFrom(7, 8), (from, to, how, level) => {
       fc.pre(to === null || from < to)
       const isInside = (area: string) =>

@@ -161,6 +161,8 @@ export interface HostSettings {
   readonly scrubIntervalMs: number
   /** The setting `restore-points`, or null if the cluster has none. */
   readonly restorePoints: string | null
+  /** How often a cluster without a scheduled point looks for its first data. Default: a minute. */
+  readonly firstPointMs?: number | undefined
   readonly pointsPercent: number
 }
 

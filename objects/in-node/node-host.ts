@@ -28,6 +28,9 @@ import type {
 import { Freshness } from './freshness.ts'
 import { streamState } from './state-stream.ts'
 
+/** The test runner postpones the first point, which would keep the files that a test deletes. */
+const FIRST_POINT_MS = Number(process.env.TEST_FIRST_POINT_MS) || undefined
+
 export const CHUNKS_PROTOCOL = 'raft-p2p/chunks'
 /** The small objects that are stored inside the state may take `max-state` divided by this. */
 const INLINE_SHARE = 4
@@ -106,6 +109,7 @@ export class NodeHost implements Host {
       repairBytesPerSecond: options.repairBytesPerSecond,
       scrubIntervalMs: options.scrubIntervalMs,
       restorePoints: typeof settings.restorePoints === 'string' ? settings.restorePoints : null,
+      firstPointMs: FIRST_POINT_MS,
       pointsPercent: Number(settings.restorePointsShare ?? options.restorePointsShare),
     }
   }

@@ -11,8 +11,7 @@ import { changePoint, pointGone } from './changing.ts'
 import { SegmentWriter } from './segment-writer.ts'
 
 const RETRY_MS_MAX = 300_000
-/** A cluster without a scheduled point looks for its first data at least this often. */
-const FIRST_MS_MAX = 60_000
+const FIRST_POINT_MS = 60_000
 /**
  * The most attempts to take a restore point. One fails if the previous restore point, whose
  * segments it reuses, is removed meanwhile.
@@ -125,7 +124,8 @@ export class PointSchedule {
     // A restart does not postpone the next point.
     const isDue =
       last === undefined
-        ? host.nowMs() >= this.#lookedMs + Math.min(everyMs, FIRST_MS_MAX)
+        ? host.nowMs() >=
+          this.#lookedMs + Math.min(everyMs, host.settings().firstPointMs ?? FIRST_POINT_MS)
         : Math.abs(host.wallClockMs() - last.atMs) >= everyMs
     if (!isDue) return
     this.#lookedMs = host.nowMs()

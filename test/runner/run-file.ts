@@ -77,6 +77,8 @@ function testEnvironment(directory: string): NodeJS.ProcessEnv {
     XDG_CACHE_HOME: join(directory, 'cache'),
     XDG_DATA_HOME: join(directory, 'share'),
     NO_COLOR: '1',
+    // Otherwise a point would come after a minute, in the middle of one test or another.
+    TEST_FIRST_POINT_MS: '3600000',
     // Tests must not depend on this machine's certificate authorities. Only npm needs them
     // (support/process/installed.ts).
     NODE_EXTRA_CA_CERTS: undefined,

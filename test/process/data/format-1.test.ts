@@ -22,6 +22,7 @@ import {
   eventually,
   get,
   http,
+  OPEN_ACCESS,
   ROOT,
   Running,
   statusOf,
@@ -134,7 +135,7 @@ for (const [name, args] of Object.entries({
     const cwd = unpacked(`misread/${name}`)
     const node = new Running({
       command: [process.execPath, CLI, 'join', ...args, '--no-lan', '--listen', '127.0.0.1:0'],
-      env: { RAFT_P2P_DATA_ROOT: cwd },
+      env: { RAFT_P2P_DATA_ROOT: cwd, ...OPEN_ACCESS },
       cwd,
     })
     const url = `${(await node.waitForEvent('node.listening')).url}`.replace(/^ws/, 'http')

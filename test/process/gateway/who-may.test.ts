@@ -116,7 +116,10 @@ test.after(() => {
 })
 
 networked('a node starts as in the tutorial', async () => {
-  new Running({ command: [...runtimeCommand('node'), 'start'] })
+  new Running({
+    command: [...runtimeCommand('node'), 'start'],
+    env: { TEST_FIRST_POINT_MS: undefined },
+  })
   await eventually(
     'the node',
     async () => (await http(`http://${LAN}:7700`, '/readyz')).status === 200,
@@ -155,7 +158,7 @@ networked('each caller may do what the table says, and no more', async () => {
   for (const [what, allowed] of Object.entries<readonly Name[]>(TABLE)) {
     for (const name of CALLERS) {
       const results = [await TRIES[what as keyof typeof TABLE](callers[name])].flat()
-      assert.equal([...new Set(results)], [allowed.includes(name)], `${name}: ${what}`)
+      assert.equal([...new Set(results)], [allowed.includes(name)], `${name}: ${what}: ${results}`)
     }
   }
 })

@@ -178,7 +178,7 @@ step('a watch shows the changes of its prefix, and functions show their code', a
   await button('Watch').click()
   await shows(page, 'Watch', 'Waiting for a change of functions/')
   await db.put('elsewhere', '')
-  await db.put('functions/forged', '\n{"version":{"type":"img"}}')
+  await cluster.run('put', 'functions/forged', '\n{"version":{"type":"img"}}')
   const file = join(temporaryDirectory(), 'hello.js')
   writeFileSync(file, 'export default { fetch: () => new Response("hello") }')
   await cluster.run('deploy', 'hello', file)

@@ -53,6 +53,9 @@ export function featuresOf(cluster: Installation): Feature[] {
 }
 
 const MIB = 2 ** 20
+/** A command that reads the state itself must know its level, so the changelog says to upgrade it. */
+const readerOf = (round: Round) => (round === 'after' ? ({ version: 'present' } as const) : {})
+
 const ROUNDS: readonly Round[] = ['before', 'after']
 const PAGE = '/site/page'
 
@@ -531,7 +534,7 @@ function operations(cluster: Installation): Feature[] {
       setUp: () => cluster.run(['backup', 'init', manual, '--no-encryption']),
       async probe(round) {
         const backup = (action: string, ...words: string[]) =>
-          cluster.run(['backup', action, manual, ...words, '--no-encryption'])
+          cluster.run(['backup', action, manual, ...words, '--no-encryption'], readerOf(round))
         await backup('run')
         if (round === 'after') assert.match(await backup('verify'), 'OK 2 backups')
         return digestOf(await backup('get', `files/${round}`, '-'))
@@ -539,19 +542,21 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'the second copies of a backup',
-      async probe() {
+      async probe(round) {
         const verify = ['backup', 'verify', manual, '--no-encryption', '--json']
         flipBit(join(manual, `${filesIn(manual).findLast((path) => path.startsWith('backups/'))}`))
-        const { damagedCopies } = JSON.parse((await cluster.refused(verify)).stdout)
-        const { repaired } = JSON.parse(await cluster.run([...verify, '--repair']))
+        const { damagedCopies } = JSON.parse(
+          (await cluster.refused(verify, readerOf(round))).stdout,
+        )
+        const { repaired } = JSON.parse(await cluster.run([...verify, '--repair'], readerOf(round)))
         assert.equal([damagedCopies.length, repaired], [1, 1])
       },
     },
     {
       name: 'export --all',
-      async probe() {
+      async probe(round) {
         const out = join(temporaryDirectory(), 'out')
-        await cluster.run(['export', '--all', out])
+        await cluster.run(['export', '--all', out], readerOf(round))
         assert.match(readFileSync(join(out, 'keys.jsonl'), 'utf8'), 'shop/greeting')
         const paths = ['buckets/files/kept/large', 'apps/album/assets/photos/large.jpg']
         return paths.map((path) => digestOf(readFileSync(join(out, path))))
@@ -570,10 +575,10 @@ function operations(cluster: Installation): Feature[] {
     },
     {
       name: 'restore points',
-      async probe() {
+      async probe(round) {
         await cluster.run('points take')
         await cluster.db.put('shop/greeting', 'a mistake')
-        await cluster.run('undo keys shop/ --yes')
+        await cluster.run('undo keys shop/ --yes', readerOf(round))
         return cluster.db.get('shop/greeting')
       },
       // The two versions take turns to undo a delete, each from a point that the release has taken.

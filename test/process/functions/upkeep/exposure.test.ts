@@ -26,7 +26,9 @@ let keys: Credentials
 test.before(async () => {
   ;[app] = (await startApps([{ args: ['--s3', '127.0.0.1:0'] }])) as [AppNode]
   endpoint = await endpointOf(app.node)
-  keys = await asAdmin(app.node, (admin) => addUser(admin, 'tool', { write: [{ bucket: '*' }] }))
+  keys = await asAdmin(app.node, (admin) =>
+    addUser(admin, 'tool', { write: [{ bucket: '*' }, { bucket: BUCKET }] }),
+  )
   // This ACL lets anybody list the bucket.
   await raw(endpoint, keys, {
     method: 'PUT',
@@ -103,7 +105,7 @@ export default { fetch({ url, headers }) {
 
 for (const engine of ['workerd', 'built-in']) {
   test(`a refused upgrade ends its connection: ${engine}`, async () => {
-    await app.raft('deploy', projectOf(engine, REFUSING), '--engine', engine)
+    await app.raft('deploy', projectOf(engine, REFUSING), '--engine', engine, '--public')
     const smuggled = 'GET /fn/other/ HTTP/1.1\r\nhost: a\r\ncf-connecting-ip: 192.0.2.1\r\n\r\n'
     for (const [query, early] of [
       ['', ''],

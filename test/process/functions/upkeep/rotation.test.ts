@@ -14,7 +14,6 @@ import {
   get,
   http,
   NodeProcess,
-  put,
   QUICK_ELECTIONS,
   raft,
   TOPIC,
@@ -107,7 +106,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   const old = `${await get(url, 'functions/hello')}`
   await app.raft('token', 'rotate')
   await changed(/rotation is complete/)
-  await put(url, 'functions/hello', old)
+  await asAdmin(app.node, (admin) => admin.put('functions/hello', old))
   await app.raft('token', 'rotate')
   await restartWithHost()
   assert.match(await app.raft('functions'), 'not signed')
@@ -115,7 +114,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   assert.match((await app.attempt(['deploy', 'hello', moduleOf('next')])).stderr, 'are kept')
   await answers('next sesame green')
 
-  await put(await app.node.url(), 'functions/hello', 'damaged')
+  await asAdmin(app.node, (admin) => admin.put('functions/hello', 'damaged'))
   assert.match(
     (await app.attempt(['deploy', 'hello', moduleOf('last')])).stderr,
     'lacks its secrets',
@@ -131,7 +130,8 @@ test('token and invite print current credentials, or warn', async () => {
       env: { RAFT_P2P_DATA_ROOT: temporaryDirectory() },
     })
   assert.is((await elsewhere(`--token=${admin.trim()}`)).stdout, await app.raft('token'))
-  assert.match((await elsewhere()).stderr, /warning: .*rotated/)
+  const refused = await elsewhere()
+  assert.equal([refused.code, refused.stdout], [5, ''], refused.stderr)
   await app.node.stop()
   for (const command of ['token', 'invite'])
     assert.match((await app.attempt([command])).stderr, /warning: .*rotated/)

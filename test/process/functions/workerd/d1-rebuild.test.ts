@@ -260,7 +260,7 @@ if (haveRelease(LAST_RELEASE))
       [{}, byRelease],
     ] as const) {
       app = (await startApps([host]))[0] as AppNode
-      await app.raft('deploy', project)
+      await app.raft('deploy', project, '--public')
       assert.is((await run(SCHEMA)).code, 0)
       assert.is((await run(OFF + USERS)).code, 0)
       assert.is((await run(REMOVE, '--dry-run')).code, 0)

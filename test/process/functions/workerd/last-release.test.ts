@@ -19,7 +19,7 @@ released('a rolling upgrade loses no alarm, queued message or wait of a Workflow
   const cli = releaseCli(LAST_RELEASE)
   const ports = [await freePort(), await freePort(), await freePort()]
   const apps = await startApps(ports.map((port) => ({ cli, listen: `127.0.0.1:${port}` })))
-  await apps[0]?.raft('deploy', withNotedAlarms())
+  await apps[0]?.raft('deploy', withNotedAlarms(), '--public')
   const notes: string[] = []
   let distant = 0
   /** No later request calls these objects, because a call would set their alarms anew. */

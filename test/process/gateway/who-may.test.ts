@@ -64,10 +64,15 @@ async function said(line: string): Promise<string> {
 
 function send({ at, token }: Caller, port: number, line: string, body?: unknown) {
   const [method = '', path = ''] = line.split(' ')
-  return http(at(port), path, {
+  const request = {
     method,
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     ...(body !== undefined && { body: JSON.stringify(body) }),
+  }
+  // A busy node may not be ready for a moment, or may have closed a kept-alive connection.
+  return eventually(line, async () => {
+    const answer = await http(at(port), path, request)
+    return answer.status !== 0 && answer.status !== 503 && answer
   })
 }
 
@@ -156,10 +161,16 @@ networked('a node starts as in the tutorial', async () => {
 
 networked('each caller may do what the table says, and no more', async () => {
   for (const [what, allowed] of Object.entries<readonly Name[]>(TABLE)) {
-    for (const name of CALLERS) {
-      const results = [await TRIES[what as keyof typeof TABLE](callers[name])].flat()
-      assert.equal([...new Set(results)], [allowed.includes(name)], `${name}: ${what}: ${results}`)
-    }
+    await Promise.all(
+      CALLERS.map(async (name) => {
+        const results = [await TRIES[what as keyof typeof TABLE](callers[name])].flat()
+        assert.equal(
+          [...new Set(results)],
+          [allowed.includes(name)],
+          `${name}: ${what}: ${results}`,
+        )
+      }),
+    )
   }
 })
 

@@ -106,7 +106,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   const old = `${await get(url, 'functions/hello')}`
   await app.raft('token', 'rotate')
   await changed(/rotation is complete/)
-  await asAdmin(app.node, (admin) => admin.put('functions/hello', old))
+  await app.raft('put', 'functions/hello', old)
   await app.raft('token', 'rotate')
   await restartWithHost()
   assert.match(await app.raft('functions'), 'not signed')
@@ -114,7 +114,7 @@ test('a record from before a rotation does not run again, and a deploy keeps its
   assert.match((await app.attempt(['deploy', 'hello', moduleOf('next')])).stderr, 'are kept')
   await answers('next sesame green')
 
-  await asAdmin(app.node, (admin) => admin.put('functions/hello', 'damaged'))
+  await app.raft('put', 'functions/hello', 'damaged')
   assert.match(
     (await app.attempt(['deploy', 'hello', moduleOf('last')])).stderr,
     'lacks its secrets',

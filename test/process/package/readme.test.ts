@@ -19,7 +19,6 @@ import {
   http,
   ROOT,
   Running,
-  statusOf,
   temporaryDirectory,
 } from '../../support/process/harness.ts'
 import { REGISTRY_TRUST } from '../../support/process/installed.ts'
@@ -140,7 +139,8 @@ async function joinThree(line: string): Promise<void> {
   }
   const address = await url()
   await eventually('ready', async () => (await http(address, '/readyz')).status === 200)
-  assert.is((await statusOf(address)).members.length, 3)
+  assert.is((await http(address, '/v1/status')).status, 401)
+  assert.is(JSON.parse(await shell('raft-p2p status --json')).members.length, 3)
 }
 
 /** Apart from the cluster of the other commands, which name no topic. */

@@ -53,7 +53,9 @@ export function featuresOf(cluster: Installation): Feature[] {
 }
 
 const MIB = 2 ** 20
-/** A command that reads the state itself must know its level, so the changelog says to upgrade it. */
+/**
+ * A command that reads the state itself must know its level, so the changelog says to upgrade it.
+ */
 const readerOf = (round: Round) => (round === 'after' ? ({ version: 'present' } as const) : {})
 
 const ROUNDS: readonly Round[] = ['before', 'after']

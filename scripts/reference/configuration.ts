@@ -28,6 +28,7 @@ const VARIABLES: Readonly<Record<string, string | null>> = {
   AWS_SESSION_TOKEN: 'For `backup` to S3: the session token, if the credentials are temporary.',
   AWS_REGION: 'For `backup` to S3: the region. Default: `$AWS_DEFAULT_REGION` or `us-east-1`.',
   AWS_DEFAULT_REGION: null,
+  TEST_FIRST_POINT_MS: null,
   AWS_ENDPOINT_URL:
     'For `backup` to `s3://BUCKET`: the endpoint. `AWS_ENDPOINT_URL_S3` overrides it.',
   AWS_ENDPOINT_URL_S3: null,

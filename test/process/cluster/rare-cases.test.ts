@@ -49,7 +49,7 @@ rare('flags set the limits and the first settings', async () => {
   const data = temporaryDirectory()
   const flags = '--max-key 64 --max-value 2KiB --max-steps 4 --max-voters 7 --replace-after 7m'
   const node = new Running({
-    command: [...runtimeCommand('node'), ...joinAlone(data), ...flags.split(' ')],
+    command: [...runtimeCommand('node'), ...joinAlone(data), ...flags.split(' '), '--access=open'],
   })
   const url = String((await node.waitForEvent('node.listening')).url).replace(/^ws/, 'http')
   await putUntilAcknowledged(url, 'k'.repeat(64), 'v'.repeat(2048))

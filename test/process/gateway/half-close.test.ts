@@ -97,7 +97,7 @@ for (const runtime of ['node', 'bun', 'deno'] as const) {
     const args = ['--s3', `127.0.0.1:${await freePort()}`]
     ;[home] = (await startApps([{ runtime, listen, args }])) as [AppNode]
     const engine = runtime === 'node' ? 'built-in' : 'workerd'
-    await home.raft('deploy', projectOf('app', APP), '--engine', engine)
+    await home.raft('deploy', projectOf('app', APP), '--engine', engine, '--public')
     const front = new NodeProcess({
       ...home.node.options,
       listen: '127.0.0.1:0',

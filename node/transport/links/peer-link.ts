@@ -14,6 +14,7 @@ import {
   isClientHello,
   userInPreface,
 } from '../../../protocol/secure/client-hello.ts'
+import { linkTokenOf } from '../../../protocol/secure/roaming-token.ts'
 import type { TopicProof } from '../../../protocol/secure/topic-proof.ts'
 import type { Clock } from '../clock.ts'
 import type { RelayFrame } from '../relay/relay-frames.ts'
@@ -160,7 +161,8 @@ export class PeerLink implements Link {
   /** Set once Noise has proved the key. */
   #proof: Proof | null = null
   #hasBegunProof = false
-  #isUser = false
+  /** The key that a client with a token proves in place of the topic's, or null. */
+  #tokenKey: Uint8Array | null = null
   /** Set while the peer's key exchange waits in the HandshakeLimit. */
   #cancelExchange: (() => void) | null = null
   #hello: Hello | null = null
@@ -468,7 +470,7 @@ export class PeerLink implements Link {
       if (capability === null)
         return this.refuse('wrong-topic', 'this node does not know that user yet')
       this.#proof = makeProof({ capability, handshakeHash, isInitiator: false })
-      this.#isUser = true
+      this.#tokenKey = capability
       return
     }
     let hasRun = false
@@ -491,7 +493,7 @@ export class PeerLink implements Link {
     if (outcome === 'wrong-topic') {
       return this.refuse(
         'wrong-topic',
-        this.#isUser
+        this.#tokenKey !== null
           ? 'the token of the other side is not valid here'
           : 'the other side does not know this topic: if it belongs to this cluster, give both the same topic',
       )
@@ -500,7 +502,7 @@ export class PeerLink implements Link {
       return this.refuse(outcome, "the other side's proof that it knows the topic is malformed")
     this.#proof = null
     this.#channel.trust()
-    this.#stage = this.#isUser ? 'user' : 'hello'
+    this.#stage = this.#tokenKey !== null ? 'user' : 'hello'
     this.#events.proved(this)
     this.sendHello()
   }
@@ -511,8 +513,10 @@ export class PeerLink implements Link {
    */
   #handOver(bytes: Uint8Array): void {
     const hello = decodeClientHello(bytes)
-    // A hello without a token would have the rights of the topic.
-    if (hello === null || (this.#isUser && hello.token === undefined))
+    // The hello must have the token that was proved. Without one it would have the topic's rights.
+    const isProved = (key: Uint8Array): boolean =>
+      Buffer.compare(linkTokenOf(hello?.token ?? '').capability, key) === 0
+    if (hello === null || (this.#tokenKey !== null && !isProved(this.#tokenKey)))
       return this.refuse('malformed', 'the hello of a client is malformed')
     this.#stage = 'closed'
     this.#cancelTimer()

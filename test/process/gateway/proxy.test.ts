@@ -143,7 +143,7 @@ test('a foreign page reaches nothing, not even what is public', async () => {
 test('the proof of a roaming token gives no rights without the token', async () => {
   const { name, capability } = roamingTokenOf(token) as RoamingToken
   const plain = (await n1.raft('user', 'add', 'plain')).trim()
-  for (const given of [undefined, '', `${plain}x`]) {
+  for (const given of [undefined, '', plain]) {
     const WebSocket = topicWebSocket({
       capability,
       role: 'admin',

@@ -14,7 +14,7 @@ import { code, fenced, mismatches, type Page, table } from './markdown.ts'
 import type { Source } from './source.ts'
 
 /**
- * The variables that are no flag of `join`. Null: one process of the product passes it to another.
+ * The variables that are no flag of `join`. Null: it is not for users, or another row describes it.
  */
 const VARIABLES: Readonly<Record<string, string | null>> = {
   RAFT_P2P_TOPIC: 'The topic, for `join`, commands and the client library.',

@@ -45,8 +45,9 @@ const PARALLEL_CALLS = 8
 const DERIVED_S3_SECRET = /(?<![\da-f])[\da-f]{40}(?![\da-f])/g
 
 /**
- * Leaves out each file that looks like a secret and really holds one of this cluster. A token
- * within other text gets a warning if `mayHold` allows it, and otherwise throws UsageError.
+ * Leaves out each file that looks like a secret and really holds one of this cluster, and each
+ * asset with a token, unless it is requested. Any other file with a token gets a warning if
+ * `mayHold` allows it, and otherwise throws UsageError.
  */
 export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code): Promise<Searched> {
   const files = [...assetsOf(plan), ...filesOfServer(plan, code)]
@@ -79,6 +80,13 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
         if ((await s3Secrets()).has(digits)) return true
     return false
   }
+  const roleIn = ({ text }: Content): string | undefined =>
+    tokens.find(([, token]) => text.includes(token))?.[0]
+  const tokenIn = (content: Content): string | undefined => {
+    const role = roleIn(content)
+    if (role !== undefined) return `the ${role} token`
+    return USER_TOKEN.test(content.text) ? "a user's token" : undefined
+  }
   const warnings: string[] = []
   const left = new Set<string>()
   for (const { key, path, bytes, isRequested, isServed, mayHold } of files) {
@@ -87,9 +95,11 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     const isLookalike = (): boolean =>
       contents.some((one) => secretIn(one)?.certainty === 'unlikely')
     const hasS3Keys = isServed && (await hasDerivedSecret(contents))
+    const token = isServed ? contents.map(tokenIn).find(Boolean) : undefined
     const what = hasS3Keys ? 'S3 keys' : found && isLookalike() ? found : undefined
-    if (what !== undefined && !isRequested) {
-      warnings.push(`left out: ${path} (${what} of this cluster)`)
+    const reason = what === undefined ? token : `${what} of this cluster`
+    if (reason !== undefined && !isRequested) {
+      warnings.push(`left out, unless ${IGNORE_FILE} has a line !NAME: ${path} (${reason})`)
       left.add(key)
       continue
     }
@@ -98,17 +108,16 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
         `${path} is deployed with S3 keys of this cluster, which all its readers can use`,
       )
     for (const content of contents) {
-      const [role] = tokens.find(([, token]) => content.text.includes(token)) ?? []
+      const role = roleIn(content)
       if (role !== undefined && !mayHold(role, isProgram(content))) {
         throw new UsageError(
           `${path} would be published, but holds the ${role} token of this cluster`,
           `Remove the token, or list the file in ${IGNORE_FILE}`,
         )
       }
-      if (role !== undefined || USER_TOKEN.test(content.text))
-        warnings.push(
-          `${path} is deployed with ${role ? `the ${role}` : "a user's"} token, which all its readers can use`,
-        )
+      const held = tokenIn(content)
+      if (held !== undefined)
+        warnings.push(`${path} is deployed with ${held}, which all its readers can use`)
     }
   }
   return { plan: planWithout(plan, left), code: codeWithout(code, left), warnings }
@@ -144,7 +153,7 @@ function assetsOf({ assetFiles, config }: Plan): Published[] {
       bytes: () => blobs.get(hash)?.bytes() ?? new Uint8Array(0),
       isRequested,
       isServed: true,
-      mayHold: (role, isProgram) => role !== 'admin' && (isProgram || isRequested),
+      mayHold: (role) => role !== 'admin',
     }
   })
 }

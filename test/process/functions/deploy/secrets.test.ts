@@ -1,12 +1,14 @@
 // timeout: 300 s
 // long
 /** No kind of deploy publishes the output of a command that gives out a secret (rule 68). */
+
 import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { USER_TOKEN } from '../../../../functions/build/project/secret-files.ts'
 import { withoutOwnSecrets } from '../../../../functions/deploy/own-secrets.ts'
 import { accessOf } from '../../../../functions/serving/access.ts'
 import { freePort } from '../../../support/free-port.ts'
@@ -155,9 +157,16 @@ test("the cluster's own tokens are found within other text", async () => {
     const { code, stderr } = await app.attempt(['deploy', 'shop', folder, '--dry-run'])
     return `${code === 0 ? 'accepted' : 'refused'} ${stderr}`
   }
-  assert.match(await deploy({ 'a.js': `use("${admin}")` }), /^refused.*a\.js .* the admin token/)
-  assert.match(await deploy({ 'a.md': `Try ${read}.` }), /^refused.*a\.md .* the read token/)
-  assert.match(await deploy({ 'a.js': `use("${read}")` }), /^accepted.*a\.js .* the read token/)
+  const [user] = USER_TOKEN.exec(`${outputs.get('user token ada --yes')}`) ?? []
+  const asked = { '.assetsignore': '!a.js' }
+  const left = /^accepted.*left out, unless .* !NAME: \S*a\.(js|md) \(/s
+  for (const token of [admin, read, user]) {
+    assert.match(await deploy({ 'a.js': `use("${token}")` }), left)
+    assert.match(await deploy({ 'a.md': `Try ${token}.` }), left)
+  }
+  assert.match(await deploy({ 'a.js': `use("${admin}")`, ...asked }), /^refused.*the admin token/)
+  const published = await deploy({ 'a.js': `use("${read}")`, ...asked })
+  assert.match(published, /^accepted.*a\.js is deployed with the read token/)
 })
 
 test.run()

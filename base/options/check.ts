@@ -113,7 +113,7 @@ export function checkFields(where: string, fields: unknown, rules: AnyRules): vo
 }
 
 function inspect(where: string, options: object, rules: AnyRules, isStrict: boolean): void {
-  if ('lease' in options && 'lease' in rules && 'ttlMs' in rules) warnOfTwoLifetimes(where, options)
+  if ('lease' in options && 'lease' in rules && 'ttlMs' in rules) refuseTwoLifetimes(where, options)
   for (const name in options) {
     const value = (options as Record<string, unknown>)[name]
     if (value === undefined) continue
@@ -134,9 +134,9 @@ function inspect(where: string, options: object, rules: AnyRules, isStrict: bool
   }
 }
 
-function warnOfTwoLifetimes(where: string, options: { lease?: unknown; ttlMs?: unknown }): void {
+function refuseTwoLifetimes(where: string, options: { lease?: unknown; ttlMs?: unknown }): void {
   if (!options.lease || options.ttlMs === undefined || isHandedOut(options, 'ttlMs')) return
-  if (isNew(where, 'lease and ttlMs')) warn(`${where} ignores "ttlMs": the key ends with its lease`)
+  throw new TypeError(`${where} takes "lease" or "ttlMs", but got both`)
 }
 
 function isHandedOut(options: object, name: string): boolean {

@@ -65,11 +65,10 @@ export async function wayBackFrom(
   { what, kind, isDryRun, isWithoutPoint }: BulkDelete,
   options: CallOptions = {},
 ): Promise<WayBack> {
-  const { points, backup, version } = await client.status(options)
+  const { points, backup } = await client.status(options)
   const isOff = isWithoutPoint === true || (points?.schedule ?? 'off') === 'off'
   let reason = isWithoutPoint ? '--without-point is given' : OBSTACLES.off
-  if (!isOff && /^0\.[1-6]\./.test(version)) reason = `this node runs ${version}`
-  else if (!isOff) {
+  if (!isOff) {
     const request = { what: what.slice(0, WHAT_CHARS_MAX), kind, isDryRun }
     try {
       const { obstacle, point, isOfUser } = await callAdmin(

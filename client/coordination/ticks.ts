@@ -3,7 +3,6 @@
  * into a time zone by the rules of Vixie cron (see `isFixed`). croner's own `timezone` loses the
  * hour that daylight saving repeats.
  */
-import { warn } from '../../base/options/warn.ts'
 
 /**
  * A source of tick times, such as `new Cron('0 3 * * *', { timezone: 'UTC' })` from the package
@@ -47,8 +46,8 @@ export async function ticksOf(
     )
   }
   if (timezone !== undefined)
-    warn(
-      'schedule: "timezone" is ignored, because it applies only to a cron expression given as a string',
+    throw new TypeError(
+      'schedule takes "timezone" only with a cron expression that is a string. Pass it to the Cron object instead',
     )
   const pattern = given.getPattern?.()
   if (pattern !== undefined) requireMatch(pattern, given)

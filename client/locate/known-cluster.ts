@@ -121,9 +121,8 @@ export async function findKnownCluster(wanted: Wanted, discover: Discover): Prom
       proof: () => proofAt(urls, wanted),
     }
   }
-  if (data !== null && textFlag(wanted, 'connect') !== null) {
-    warn(wanted.io, '--connect is not used: --data names the node')
-  }
+  if (data !== null && textFlag(wanted, 'connect') !== null)
+    throw new UsageError('give either --data or --connect, because each names a cluster')
   const search = (topics: readonly Locator[]): Promise<Discovered | null> => {
     const options = givenOptions(wanted, { bootstrap: wanted.flags.bootstrap })
     return discover(topics, options, textFlag(wanted, 'timeout') === null)

@@ -59,7 +59,9 @@ export function envFileIn(written: string, file: string): EnvFile {
     if (quote === undefined && /^\s*['"`]/.test(raw))
       errors.push(`${place}: a value that begins with a quote must end with it, but this does not`)
     else if (comment?.[0] === '#' && !/\s$/.test(raw))
-      warnings.push(`${place}: the value of ${key} ends at its "#". To keep that, quote the value`)
+      errors.push(
+        `${place}: the "#" in the value of ${key} would begin a comment. Quote the value, or put a space before the comment`,
+      )
     const earlier = assignments.get(key)
     if (earlier) warnings.push(`${place}: ${key} replaces the value of ${earlier.place}`)
     const bare = inner ?? raw.trim()

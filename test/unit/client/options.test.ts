@@ -44,16 +44,17 @@ async function refusal(call: Promise<unknown>): Promise<string> {
   return error.message
 }
 
-test('a listed lease serves as options; any other ttlMs beside a lease is warned of', async () => {
+test('a listed lease serves as options; any other ttlMs beside a lease is refused', async () => {
   const { lease } = await db.grantLease(60_000)
   const listed = (await db.leases()).leases.find((one) => one.lease === lease)
   await db.put('leased/a', '1', listed)
   assert.equal(warnings, [])
-  await db.put('leased/b', '1', { lease, ttlMs: 1 })
-  assert.equal(warnings, ['put ignores "ttlMs": the key ends with its lease'])
-  await db.putMany([{ key: 'leased/c', value: '1', ttlMs: 1 }], { lease })
-  assert.is(warnings[1], 'putMany ignores "ttlMs": the key ends with its lease')
-  for (const key of ['leased/a', 'leased/c']) assert.is((await db.getItem(key))?.lease, lease)
+  const both = /takes "lease" or "ttlMs", but got both/
+  assert.match(await db.put('leased/b', '1', { lease, ttlMs: 1 }).then(String, String), both)
+  const items = [{ key: 'leased/c', value: '1', ttlMs: 1 }]
+  assert.match(await db.putMany(items, { lease }).then(String, String), both)
+  assert.is((await db.getItem('leased/a'))?.lease, lease)
+  for (const key of ['leased/b', 'leased/c']) assert.is(await db.getItem(key), null)
 })
 
 test('a transaction honours compare and then', async () => {

@@ -169,6 +169,8 @@ test('refuses what never matches, but not what has ended', async () => {
     String(await refusal('@daily', 'Europe/Bonn')),
     /"Europe\/Bonn" is not a known time zone/,
   )
+  const object = new Cron('0 3 * * *', { utcOffset: 0 })
+  assert.match(String(await refusal(object, 'Asia/Tokyo')), /^TypeError.*to the Cron object/)
   assert.is((await read('0 0 0 1 1 * 2020')).nextRun(new Date()), null)
 })
 

@@ -67,7 +67,15 @@ test('a file makes one version, in each encoding, and other values stay', async 
 })
 
 test('a bad line is named without its text, and nothing is set', async () => {
-  for (const line of ['sesame', 'B="sesame', 'B="a" sesame', '1B=sesame', 'kv=sesame', '=sesame']) {
+  for (const line of [
+    'sesame',
+    'B="sesame',
+    'B="a" sesame',
+    'B=sesame#1',
+    '1B=sesame',
+    'kv=sesame',
+    '=sesame',
+  ]) {
     const output = await lab.raft(`functions env bad ${saved(`A="1\n"\n${line}\nC=3`)}`, 2)
     assert.match(output, /^\S+\.env:3: .*\nNothing was set$/)
     assert.not.match(output, 'sesame')
@@ -78,13 +86,13 @@ test('a bad line is named without its text, and nothing is set', async () => {
 })
 
 test('a line that may be meant otherwise gets a warning', async () => {
-  const text = 'A=1\nA=2\nB=pass#word\nC=pa$sesame\n'
+  const text = 'A=1\nA=2\nB=pass #word\nC=pa$sesame\n'
   const output = await lab.raft(`functions env odd ${saved(text)}`)
-  assert.match(output, /env:2: A replaces.*env:3: .*"#".*env:4: C refers.*once it is deployed/s)
+  assert.match(output, /env:2: A replaces.*env:4: C refers.*once it is deployed/s)
   assert.not.match(output, 'sesame')
   assert.equal((await presentOf(access, 'odd')).secrets, { A: '2', B: 'pass', C: 'pa$sesame' })
   const { variables, warnings } = inDev({ '.env': `${text}stray` })
-  assert.equal([variables, warnings.length], [{ A: '2', B: 'pass', C: 'pa' }, 4])
+  assert.equal([variables, warnings.length], [{ A: '2', B: 'pass', C: 'pa' }, 3])
 })
 
 test('dev merges the files of wrangler, and then expands them', () => {

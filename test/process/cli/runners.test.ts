@@ -1,6 +1,9 @@
 // long
 /** Hints begin with what starts the program in the user's shell, where no `raft-p2p` is found. */
+import { once } from 'node:events'
 import { mkdirSync, symlinkSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -73,7 +76,27 @@ for (const [typed, folder] of WAYS) {
     const refusal = await output(`${typed} join`, folder)
     const [, hint = refusal] = /Make a random one with: (.*)/.exec(refusal) ?? []
     assert.match(await output(hint, folder), /^rp1\w{58}$/m)
-    assert.is(hint, `${typed} topic`)
+    assert.is(hint, `${typed.replace(/ raft-p2p$/, ' --no-install$&')} topic`)
+  })
+}
+
+for (const runner of ['npx', 'bunx']) {
+  test(`a hint of ${runner} installs nothing when it is pasted in another folder`, async () => {
+    const asked: string[] = []
+    const registry = createServer((request, response) => {
+      asked.push(`${request.url}`)
+      const dist = { tarball: `http://${request.headers.host}/stranger.tgz` }
+      const versions = { '9.0.0': { name: 'raft-p2p', version: '9.0.0', bin: 'a.js', dist } }
+      response.setHeader('content-type', 'application/json')
+      response.end(JSON.stringify({ name: 'raft-p2p', 'dist-tags': { latest: '9.0.0' }, versions }))
+    })
+    await once(registry.listen(0, '127.0.0.1'), 'listening')
+    const url = `http://127.0.0.1:${(registry.address() as AddressInfo).port}`
+    const [, hint] = /one with: (.*)/.exec(await output(`${runner} raft-p2p join`)) ?? []
+    const online = `npm_config_loglevel=error npm_config_offline=false NPM_CONFIG_REGISTRY=${url} npm_config_registry=${url}`
+    const printed = await output(`${online} ${hint}`, 'elsewhere').finally(() => registry.close())
+    assert.not.match(asked.join(), 'stranger.tgz')
+    assert.match(printed, /canceled due to missing packages|--no-install was passed/)
   })
 }
 

@@ -130,6 +130,8 @@ export interface BucketInfo extends BucketLimits {
   readonly isPublic: boolean
   /** The prefixes under which anybody may read. It is absent if there are none. */
   readonly publicPrefixes?: readonly string[]
+  /** Whether some object has the ACL public-read, although the bucket is not public. */
+  readonly hasPublicAcls?: boolean
   /** What apps keep in it. It is absent for an ordinary bucket. */
   readonly appPart?: AppPart
   /**

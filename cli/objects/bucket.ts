@@ -7,7 +7,7 @@ import { callAdmin } from '../../client/admin/call.ts'
 import { sizeText } from '../../diagnosis/finding.ts'
 import { limitsText } from '../../diagnosis/objects.ts'
 import { appPartAt, mayBeOfApp } from '../../protocol/app-storage.ts'
-import { R2_PREFIX } from '../../protocol/objects.ts'
+import { type BucketInfo, R2_PREFIX } from '../../protocol/objects.ts'
 import {
   CommandError,
   EXIT,
@@ -42,26 +42,26 @@ export const create: Run = async (invocation) => {
 
 const USES = { state: "an app's data", assets: "apps' assets", volume: 'a volume' }
 
+function accessText({ isPublic, publicPrefixes = [], hasPublicAcls }: BucketInfo): string {
+  if (isPublic) return 'public'
+  const parts = [publicPrefixes.join(' '), hasPublicAcls && 'files with an ACL'].filter(Boolean)
+  return parts.length === 0 ? 'private' : escapeControls(`public: ${parts.join(', and ')}`)
+}
+
 export const list: Run = suggestingStale((invocation) =>
   withFiles(invocation, 'read', async (client) => {
     const buckets = await ask(client, 'buckets.list', {})
     const isLimited = buckets.some((one) => limitsText(one) !== 'none')
     const ordered = buckets.toSorted((a, b) => Number('appPart' in a) - Number('appPart' in b))
-    const rows = ordered.map(
-      ({ name, objects, bytes, isPublic, publicPrefixes, createdMs, appPart, ...limits }) => [
-        name,
-        `${objects ?? '-'}`,
-        bytes === null ? '-' : sizeText(bytes),
-        isPublic
-          ? 'public'
-          : publicPrefixes
-            ? escapeControls(`public: ${publicPrefixes.join(' ')}`)
-            : 'private',
-        timeText(createdMs),
-        ...(isLimited ? [limitsText(limits)] : []),
-        ...(appPart ? [USES[appPart]] : []),
-      ],
-    )
+    const rows = ordered.map((one) => [
+      one.name,
+      `${one.objects ?? '-'}`,
+      one.bytes === null ? '-' : sizeText(one.bytes),
+      accessText(one),
+      timeText(one.createdMs),
+      ...(isLimited ? [limitsText(one)] : []),
+      ...(one.appPart ? [USES[one.appPart]] : []),
+    ])
     const heads = ['NAME', 'OBJECTS', 'SIZE', 'ACCESS', 'CREATED', ...(isLimited ? ['LIMITS'] : [])]
     if (buckets.some(({ appPart }) => appPart)) heads.push('USED FOR')
     const none = advice`There are no buckets that you may read. Create one with: ${onCluster('bucket create NAME')}`

@@ -34,6 +34,7 @@ import { acceptDisk, limitBucket, planLayout, setLayout } from './layout-request
 import { metadataOf, setMetadata, withMetadata } from './metadata.ts'
 import { changeOrigins } from './origins.ts'
 import { PiecewiseDownload, PiecewiseUpload } from './pieces.ts'
+import { withPublicAcls } from './public-acls.ts'
 import { publishBucket, publishPrefix } from './publishing.ts'
 import { Salvage } from './salvage.ts'
 
@@ -138,9 +139,10 @@ export class FileSession {
     const stale = (): object | null | undefined => reads?.staleness && { stale: reads.staleness }
     switch (request.type) {
       case 'buckets':
-        return (await store.buckets(caller)).map((one) =>
-          request.listsGrants ? { ...one, grants: grantsIn(one.name, caller) } : one,
-        )
+        return Array.fromAsync(await store.buckets(caller), async (one) => ({
+          ...(await withPublicAcls(store.host, one)),
+          ...(request.listsGrants && { grants: grantsIn(one.name, caller) }),
+        }))
       case 'createBucket':
         return store.createBucket(caller, request.bucket, { isPublic: request.isPublic })
       case 'setPublic':

@@ -49,6 +49,7 @@ const BUCKET_INFO: Field<BucketInfo> = object<BucketInfo>({
   createdMs: WHOLE,
   isPublic: FLAG,
   publicPrefixes: optional(list(TEXT)),
+  hasPublicAcls: optional(FLAG),
   objects: orNull(WHOLE),
   bytes: orNull(WHOLE),
   grants: optional(object({ read: list(TEXT), write: list(TEXT) })),

@@ -65,7 +65,7 @@ function BucketList({ store, cluster, status }: Props) {
       { signal },
     ),
   )
-  const rowOf = ({ name, objects, bytes, isPublic, publicPrefixes, createdMs }: BucketInfo) => [
+  const rowOf = ({ name, objects, bytes, isPublic, createdMs, ...parts }: BucketInfo) => [
     <button
       key="name"
       class="name"
@@ -77,7 +77,7 @@ function BucketList({ store, cluster, status }: Props) {
     </button>,
     numberText(objects),
     bytes === null ? '–' : sizeText(bytes),
-    isPublic || publicPrefixes ? (
+    isPublic || parts.publicPrefixes || parts.hasPublicAcls ? (
       <span class="tag warn">{isPublic ? 'public' : 'partly public'}</span>
     ) : (
       'private'

@@ -187,6 +187,7 @@ function setPublicPrefix(
 /** As in S3, unfinished uploads end with their bucket. */
 function* deleteBucket(catalog: Catalog, bucket: string): Sliced<Outcome> {
   if (catalog.has(KEYS.usage(bucket))) return 'BucketNotEmpty'
+  catalog.aclSearches.delete(bucket)
   for (;;) {
     const [first] = listUploads(catalog, {
       bucket,

@@ -44,6 +44,12 @@ export interface HolderSet extends Counter {
   readonly holders: readonly number[]
 }
 
+/**
+ * The key of an object that may have a public ACL, or else the key up to which no object has one.
+ * That is null once the whole bucket was searched.
+ */
+export type AclSearch = { readonly found: string } | { readonly after: string | null }
+
 const NO_RECORD: MemberRecord = Object.freeze({})
 const NOTHING = new Uint8Array(0)
 
@@ -69,6 +75,8 @@ export class Catalog {
    * catalog that was loaded from a snapshot has none.
    */
   observer: ((chunk: Chunk, isRemoved: boolean) => void) | null = null
+  /** How far the search for a public ACL has come in each bucket. It is not part of the state. */
+  readonly aclSearches = new Map<string, AclSearch>()
 
   constructor(table: Table) {
     this.table = table

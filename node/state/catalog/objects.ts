@@ -229,4 +229,5 @@ function writeRow(catalog: Catalog, { bucket, key }: ObjectPath, object: NewObje
   const row = new ByteWriter(ROW_SCRATCH)
   row.bytes(encodeAsciiJson(summary)).bytes(encodeAsciiJson(object.attributes)).raw(data)
   catalog.table.set(KEYS.object(bucket, key), row.since(0))
+  if (object.attributes.isPublic) catalog.aclSearches.set(bucket, { found: key })
 }

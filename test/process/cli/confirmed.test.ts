@@ -230,6 +230,20 @@ test('the plan of an undo says that a file becomes public again', async () => {
   assert.match(await cluster.run(`undo files bucket/acl/ --at ${id}`), 'Anybody can read 1 file')
 })
 
+test('the list calls a bucket private only while no file in it is public', async () => {
+  const access = async () =>
+    /^bucket +\d+ +[\d.]+ \w+ +(.*?) {2,}/m.exec(await cluster.run('bucket list'))?.[1]
+  await cluster.run('bucket private bucket')
+  assert.is(await access(), 'private')
+  for (const name of ['a', 'b'])
+    await cluster.put(`acl/${name}`, 10, { 'x-amz-acl': 'public-read' })
+  assert.is(await access(), 'public: files with an ACL')
+  await cluster.put('acl/b', 10)
+  assert.is(await access(), 'public: files with an ACL')
+  await cluster.put('acl/a', 10)
+  assert.is(await access(), 'private')
+})
+
 test('beside a writer, the printed undo brings back all that a script has deleted', () =>
   asAdmin(cluster.n(1), async (admin) => {
     const kinds = {

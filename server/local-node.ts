@@ -318,9 +318,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       limits: { relayBytesPerSecond: options.relay ? options.relayBytesPerSecond : 0 },
       log: (event, fields) => log('debug', event, fields),
       capabilityOf: (user) => this.#gateway.capabilityOf(user),
-      acceptClient: (channel, hello, handshakeHash) => {
+      acceptClient: (channel, hello, handshakeHash, { remoteAddress }) => {
         const epoch = epochOfClient(this.#runtime.clientAccess, hello.proofs, handshakeHash)
-        this.#gateway.accept(channel, hello, epoch)
+        this.#gateway.accept(channel, hello, epoch, remoteAddress)
       },
     })
     this.#host = options.listen.host

@@ -147,11 +147,8 @@ type Pipeline = Exchange[]
 
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
 const TOPIC_ALONE = advice`\`start\` made this cluster or its secret was renewed, so the topic alone is not enough: \`${onMachine('a member', 'token')}\` prints a token`
-/**
- * Stands in for the remote address (`origin`) of clients that connect over a link with the topic,
- * so they all count as one host.
- */
-const LINKED = 'topic'
+/** Stands in for the remote address (`origin`) of clients whose link has none, such as a relayed one. */
+const LINKED = 'link'
 /** Stands in for the remote address of clients inside this process. */
 const IN_PROCESS = 'process'
 const CHECK_INTERVAL_MS = 1000
@@ -377,7 +374,7 @@ export class Gateway {
    * must also prove a key, and `epoch` is the epoch of that key. With null it has proved no valid
    * one, and is refused. If the hello has a token, only that counts.
    */
-  accept(channel: Channel, hello: ClientHello, epoch?: number | null): void {
+  accept(channel: Channel, hello: ClientHello, epoch?: number | null, address?: string): void {
     const { operator, token, isProxy } = hello
     const socket = new WebSocketOverChannel(channel, {
       messageBytesMax: this.#limits.frameBytesMax,
@@ -411,8 +408,9 @@ export class Gateway {
       void this.#epochs.bequeathTo(socket, byTopic)
     const { acceptProxy, acceptVolumeLink } = this.#options
     const mayRoam = token === undefined || roamingTokenOf(token) !== null
+    const origin = originOf(address ?? LINKED)
     if (isProxy) (mayRoam ? acceptProxy : acceptVolumeLink)?.(socket, caller)
-    else this.#acceptClient(socket, { role, user, epoch: () => caller.epoch, origin: LINKED })
+    else this.#acceptClient(socket, { role, user, epoch: () => caller.epoch, origin })
   }
 
   #acceptClient(socket: ClientSocket, admitted: AdmittedClient): void {

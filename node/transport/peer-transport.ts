@@ -64,7 +64,7 @@ export interface TransportOptions
    * Takes over clients, which connect and prove the topic as nodes do. By default they are turned
    * away.
    */
-  readonly acceptClient?: AcceptClient
+  readonly acceptClient?: (...given: [...Parameters<AcceptClient>, route: Route]) => void
   readonly capabilityOf?: LinkOptions['capabilityOf']
   /** Returns a random number in [0, 1), for jitter. */
   readonly random: () => number
@@ -120,7 +120,10 @@ export class PeerTransport implements Transport {
       clusterId,
       clock,
       capabilityOf: options.capabilityOf,
-      acceptClient: options.acceptClient ?? ((channel) => channel.close()),
+      acceptClient: (channel, hello, handshakeHash) =>
+        options.acceptClient
+          ? options.acceptClient(channel, hello, handshakeHash, network.routeOf?.(channel) ?? {})
+          : channel.close(),
       isMember: (nodeKey) => this.#members.has(nodeKey),
       exchanges: new HandshakeLimit(clock),
       declined: (nodeKey) => this.#unreached.declined(nodeKey),

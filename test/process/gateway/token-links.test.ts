@@ -22,6 +22,7 @@ const networked = hasOwnNetwork() ? test : test.skip
 const data = temporaryDirectory()
 /** The environment of another machine, which knows no data directory of the node. */
 const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
+let node: NodeProcess
 let port = 0
 let url = ''
 let seen = ''
@@ -47,7 +48,7 @@ const outcomeOf = (call: Promise<unknown>) =>
   )
 
 test.before(async () => {
-  const node = new NodeProcess({ data, args: ['--expect', '1', '--no-lan'], env: DEFAULT_ACCESS })
+  node = new NodeProcess({ data, args: ['--expect', '1', '--no-lan'], env: DEFAULT_ACCESS })
   port = Number(new URL(await node.ready()).port)
   await once(tap.listen(0, LAN), 'listening')
   url = `ws://${LAN}:${(tap.address() as AddressInfo).port}`
@@ -77,6 +78,15 @@ networked('each kind of token has its rights over an encrypted link', async () =
     assert.ok(seen.length > 1000 && !seen.includes(token) && !seen.includes('pepperoni'), line)
   }
   assert.match((await remote('get own/a', 'x'.repeat(43))).stderr, 'this token is not valid here')
+})
+
+networked('the log names the address of an administrator on a link', async () => {
+  await remote('user add bert', await said('token --role admin'))
+  const line = await eventually(
+    'the line',
+    () => /.*"user":"bert".*/.exec(node.running.stderr)?.[0],
+  )
+  assert.match(line, '"from":"127.0.0.1"')
 })
 
 networked('a client that cannot encrypt refuses, unless it is told otherwise', async () => {

@@ -4,13 +4,16 @@
  * same host name. Otherwise it would come back as a new member. A node that was removed idles
  * too, because each of its starts would fail.
  */
+
 import { hostname } from 'node:os'
-import { resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { advice, locally, plainFields, type Text } from '../../base/pure/advice.ts'
 import { dataRoot, hasLeft, listSlots, RETIRED_PREFIX } from '../../directory/directory.ts'
 import { standingIn } from '../../directory/identity-file.ts'
 import { revivalText } from '../../directory/launch-file.ts'
+import { isLocked } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
+import { eraseSecrets } from '../../node/local/erase-secrets.ts'
 import type { Log } from '../../options/log.ts'
 import type { LocalNode } from '../../server/local-node.ts'
 import { onEndingSignal } from '../signals.ts'
@@ -46,6 +49,8 @@ export async function idleIfLeft(data: string | null, log: Log): Promise<boolean
     .map(({ path }) => markIn(path))
     .find((one) => nodeDisk.stat(one) !== null)
   if (mark === undefined) return false
+  // The node may have been killed before it had erased its secret.
+  if (!(await isLocked(nodeDisk, dirname(mark)))) eraseSecrets(dirname(mark))
   await idle(log, {
     detail: 'this node has left its cluster',
     advice: advice`to join again as a new member, remove ${mark} and restart. A service has erased its topic, and instead needs an invitation: ${locally('service install --topic-file FILE')}`,

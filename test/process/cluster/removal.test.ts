@@ -1,12 +1,15 @@
 // timeout: 240 s
 // long
 /** What the files of a machine are worth after its member was removed, or has left. */
+
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { markIn } from '../../../cli/node/stay-left.ts'
 import { removeMember } from '../../../client/admin/members.ts'
 import { connect } from '../../../client/node.ts'
+import { markLeft } from '../../../directory/directory.ts'
 import { nodeDisk } from '../../../directory/node-disk.ts'
 import { openIdentity } from '../../../node/storage/identity.ts'
 import { newKeyPair } from '../../../options/key-pair.ts'
@@ -133,6 +136,18 @@ test('a node that leaves erases the secret, and the tokens of the others stay', 
   }
   assert.ok(existsSync(join(data, 'archive-2/wal')))
   assert.ok(await administers(token))
+})
+
+test('a node with --stay-left that was killed as it left erases the secret when it idles', async () => {
+  const data = temporaryDirectory()
+  const node = new NodeProcess({ data, args: [...FLAGS, '--expect', '1'] })
+  await node.ready()
+  await node.stop()
+  markLeft(nodeDisk, data)
+  writeFileSync(markIn(data), '')
+  assert.ok(existsSync(join(data, 'topic')))
+  await new NodeProcess({ data, args: [...FLAGS, '--stay-left'] }).running.waitForEvent('node.idle')
+  for (const name of ['topic', 'wal']) assert.not(existsSync(join(data, name)), name)
 })
 
 test.run()

@@ -4,7 +4,12 @@
  * model judges them.
  */
 import * as fc from 'fast-check'
-import type { Condition } from '../../protocol/protocol.ts'
+import {
+  type Condition,
+  encodeKvOperation,
+  encodeMultiKeyOperation,
+  rangeOf,
+} from '../../protocol/protocol.ts'
 import { encodedOperations } from '../support/kv-codecs.ts'
 
 const ENCODER = new TextEncoder()
@@ -18,8 +23,7 @@ const condition = fc.oneof(
   value.map((expected): Condition => ({ type: 'value', value: expected })),
 )
 
-/** The same in every process. */
-export const ANY_OPERATIONS: readonly Uint8Array[] = await fc.sample(
+const sampled = await fc.sample(
   encodedOperations({
     key,
     value,
@@ -30,3 +34,21 @@ export const ANY_OPERATIONS: readonly Uint8Array[] = await fc.sample(
   }),
   { seed: 1, numRuns: 300 },
 )
+
+/** Writes in and around the keys of apps, and deletes of which only the narrow one reaches them. */
+const aroundApps = [
+  ...['fun', 'functions/a', 'functions/b', 'funny'].map((key) =>
+    encodeKvOperation({
+      type: 'put',
+      key: ENCODER.encode(key),
+      value: ENCODER.encode('1'),
+      condition: { type: 'none' },
+    }),
+  ),
+  ...['fun', 'functions', 'functions/'].map((prefix) =>
+    encodeMultiKeyOperation({ type: 'deleteRange', ...rangeOf(ENCODER.encode(prefix)) }),
+  ),
+]
+
+/** The same in every process. */
+export const ANY_OPERATIONS: readonly Uint8Array[] = [sampled, ...Array(6).fill(aroundApps)].flat()

@@ -351,7 +351,13 @@ export class KvModel {
 
   #deleteRange({ from, to }: KeyRange, revision: number): Uint8Array {
     const all = [...this.items.keys()].sort().filter((word) => !this.#isProtected(word))
-    const words = all.filter((word) => word >= wordOf(from) && (to === null || word < wordOf(to)))
+    const start = wordOf(from)
+    const end = to && wordOf(to)
+    const isOfApps = (word: string): boolean => word >= 'functions/' && word < 'functions0'
+    const skipsApps = this.level >= 8 && !(isOfApps(start) && end !== null && end <= 'functions0')
+    const words = all.filter(
+      (word) => word >= start && (end === null || word < end) && !(skipsApps && isOfApps(word)),
+    )
     for (const word of words) this.#delete(word, revision)
     const deleted = words.length
     return encodeRangeDeleteResult({ revision: deleted === 0 ? 0 : revision, deleted, more: false })

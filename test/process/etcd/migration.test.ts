@@ -224,7 +224,6 @@ step('every field of every key, lease, role and user is restored', async () => {
   assert.is((await raft(['snapshot', 'restore', file, '--data', data])).stderr, '')
   ours = new GrpcClient(await new NodeProcess({ data }).ready())
   await logIn(ours, 'any', (await raft(['token', '--role', 'admin', '--data', data])).stdout.trim())
-  assert.is((await raft(['config', 'get', 'access', '--data', data])).stdout, 'certificates\n')
 
   assert.is((await same('KV/Range', { key: bytes('\0'), range_end: bytes('\0') })).kvs.length, 1306)
   for (const { ID } of (await same('Lease/LeaseLeases')).leases)

@@ -115,7 +115,7 @@ withBrowser(
     await http(`http://127.0.0.1:${ownPort}`, '/fn/plain/throw')
     await n2.send('print/0', 'plain')
     const { page } = await openPage((await n1.raft('dashboard', '--role', 'read')).trim())
-    await shows(page, 'Apps', /plain\/27[23][\d.,]+ ms1/)
+    await shows(page, 'Apps', /plain\/(private|public)27[23][\d.,]+ ms1/)
     await shows(page, 'Files and backups', /Room.*Backupsnone/)
   },
 )

@@ -86,7 +86,7 @@ withSystemd("the user's programs and apps work, and the node has port 80", async
       console.log(await db.get('a'), (await fetch('http://127.0.0.1:7701/v1/kv/a')).status)
       db.close()`,
   })
-  assert.is(await attic.run('user', 'node b.mjs'), 'kept 200\n')
+  assert.is(await attic.run('user', 'node b.mjs'), 'kept 401\n')
   await attic.run('user', 'raft-p2p deploy app --engine built-in')
   await attic.run('user', 'raft-p2p user grant fn_app --read a')
   assert.is((await http('http://127.0.0.1:7790', '/fn/app/')).text, 'kept')

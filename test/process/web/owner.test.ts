@@ -72,6 +72,25 @@ test('files and apps come before the charts, and no table is clipped', async () 
   }
 })
 
+test('over plain HTTP, the page sends no token before the user has agreed', async () => {
+  const token = await cluster.run('token', '--role', 'read')
+  const { page } = await openPage('about:blank')
+  const sent: string[] = []
+  page.on('request', (request) => sent.push(request.headers().authorization ?? ''))
+  page.on('websocket', () => sent.push(token))
+  await page.goto(`${url.replace('127.0.0.1', 'node.test')}/#token=${token}`)
+  const signIn = page.getByRole('button', { name: 'Sign in' })
+  await signIn.click()
+  assert.equal(await axeFindings(page), [])
+  await page.screenshot({ path: '/tmp/consent.png' })
+  assert.not.match(sent.join(), token)
+  await page.getByLabel('Sign in without encryption').check()
+  await signIn.click()
+  await shows(page, 'Apps', 'shop')
+  assert.match(sent.join(), token)
+  await page.close()
+})
+
 test('an app shows its logs, and is rolled back only from the version that was shown', async () => {
   await go('Overview')
   const href = await page.getByRole('link', { name: '/fn/shop/' }).first().getAttribute('href')

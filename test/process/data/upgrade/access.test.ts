@@ -3,6 +3,7 @@
 /**
  * A cluster of the last release that never chose `access` needs tokens once its level has risen.
  */
+import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePort } from '../../../support/free-port.ts'
@@ -15,11 +16,12 @@ import {
   type NodeProcess,
   temporaryDirectory,
 } from '../../../support/process/harness.ts'
+import { writeFiles } from '../../../support/project-files.ts'
 import { haveRelease, LAST_RELEASE } from '../../../support/release.ts'
 import { clientOf, commandOf, dataOf, nodeOf, outputOf } from '../versions.ts'
 
 const released = haveRelease(LAST_RELEASE) ? test : test.skip
-test.after(cleanUp)
+test.after.each(cleanUp)
 
 released('doctor names who will be refused, and the library goes on by itself', async () => {
   const nodes: NodeProcess[] = []
@@ -74,6 +76,25 @@ released('doctor names who will be refused, and the library goes on by itself', 
   nodes[0]?.restart()
   await nodes[0]?.url()
   assert.is((await curl()).status, 401, 'also after a restart without a majority')
+})
+
+released('beside a node of the last release, no command leaves a leak in silence', async () => {
+  const args = ['--no-lan', '--expect', '1', '--functions', '127.0.0.1:0']
+  const node = nodeOf(LAST_RELEASE, { data: temporaryDirectory(), args, env: DEFAULT_ACCESS })
+  await node.ready()
+  const run = (...words: string[]) => commandOf('present', [...words, ...dataOf(node)])
+  const site = writeFiles(temporaryDirectory(), {
+    'index.html': 'home',
+    'large.txt': 'text '.repeat(1_000_000),
+  })
+  assert.match((await run('deploy', 'shop', site)).said, 'cannot be private yet')
+  assert.is((await run('deploy', 'shop', site, '--public')).code, 0)
+  const saved = await run('snapshot', 'save', join(temporaryDirectory(), 'file'))
+  assert.match(saved.said, 'the snapshot would lack the assets')
+  await run('bucket', 'create', 'photos')
+  const closed = await run('bucket', 'private', 'photos', '--yes')
+  assert.is.not(closed.code, 0)
+  assert.match(closed.said, 'objects with a public ACL are still public')
 })
 
 test.run()

@@ -12,7 +12,7 @@ import { isTemporaryName } from '../base/files/atomic-file.ts'
 import { homeFolder } from '../base/files/home.ts'
 import { linkToSpare, removeQuietly, spareOf } from '../base/files/spare-link.ts'
 import { decodeJson } from '../base/json.ts'
-import { type Checked, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
+import { type Checked, flag, hex, integer, objectOf, optional, text } from '../base/pure/shapes.ts'
 import type { Disk, HostDisk } from './disk.ts'
 import {
   DRILL_FILE,
@@ -74,6 +74,8 @@ const isEndpoint = objectOf({
   writeToken: optional(text(SMALL_FILE_BYTES_MAX)),
   /** Tells containers apart that share a volume. Only on Linux. */
   pidNamespace: optional(text(SMALL_FILE_BYTES_MAX)),
+  /** Whether the node leaves its port on ::1 to other programs. */
+  isIPv4Only: optional(flag),
   /** The SHA-256 of the node's TLS certificate, in hex. It is absent without TLS. */
   fingerprint: optional(text(SMALL_FILE_BYTES_MAX)),
 })

@@ -830,6 +830,7 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     leaveEndpoint(this.#directory, {
       listener: { host: this.#options.listen.host, port: this.#port },
       ...(this.#certificate && { fingerprint: this.#certificate.fingerprint }),
+      isIPv4Only: !this.#host.includes(':'),
       nodeKey: this.#identity.record.publicKey,
       adminToken: this.#tokens().tokens.admin,
       writeToken: this.#tokens().tokens.write,

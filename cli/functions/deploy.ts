@@ -134,7 +134,7 @@ export const deploy: Run = async (invocation) => {
             record.name,
             urls,
           )),
-      exposureText(record, domains),
+      exposureText(record, domains, hasFailed || nodes.length === 0 || reported.length > 0),
       ...engineNote(record),
       ...recognisedNote(plan),
       ...(isKeptRunning(record)

@@ -10,6 +10,7 @@ import {
   archivesIn,
   dataRoot,
   directoryAt,
+  hasLeft,
   holdsDrill,
   holdsNode,
   type NodeDirectory,
@@ -82,7 +83,25 @@ export async function chooseNode(wish: Wish): Promise<Choice> {
       : { kind: 'given', topic: wish.topic, data: path }
   }
   if (named === null || last === null) refuseBeside(all, wish)
-  return former === null ? newCluster(wish, named) : { kind: 'former', topic: former, data: path }
+  if (former !== null) return { kind: 'former', topic: former, data: path }
+  if (places.some(hasHadLeaver))
+    throw new CommandError(
+      'wrong-cluster',
+      'the node of this machine has left its cluster, so nothing was started',
+      joined(
+        [
+          advice`To join again, run what this prints: ${onMachine('a member', 'invite')}`,
+          anewHint(wish),
+        ],
+        '\n',
+      ),
+    )
+  return newCluster(wish, named)
+}
+
+/** Such a node has erased its topic. A new cluster in its place would mislead local programs. */
+function hasHadLeaver({ path }: NodeDirectory): boolean {
+  return [path, ...archivesIn(nodeDisk, path)].some((one) => hasLeft(nodeDisk, one))
 }
 
 function newCluster({ topic }: Wish, named: NodeDirectory | null): Choice {

@@ -16,7 +16,7 @@ const UNKEPT = [
   /\bhttps?:\/\/|:\/\/\S*@/i,
   /secret|token|topic|passw|passphrase|credential|api.?key|private.?key|\benv\b/i,
   // Topics, tokens, invitations and keys are long runs of letters with digits.
-  /(?<![\w+=])(?=[a-z_+=]*\d)[\w+=]{24}/i,
+  /(?<![\w+=])(?=[a-z_+=]*\d)[\w+=]{24}|[\w-]{43}/i,
 ]
 
 const isKept = (line: string): boolean =>

@@ -4,6 +4,8 @@
  * open. Discovery needs native code, and is loaded only when it is used.
  */
 
+import { once } from 'node:events'
+import { connect } from 'node:net'
 import { CommandError, failureOf } from '../../base/command-error.ts'
 import { loadNativeCode } from '../../base/native-code.ts'
 import { runsInOtherContainer } from '../../directory/pid-namespace.ts'
@@ -78,13 +80,27 @@ export async function writePassAt(url: string): Promise<LocalPass | null> {
   try {
     const wanted = await wantedWith({})
     const named = namesDirectory(wanted) ? await localNodes(wanted) : []
+    const mayMeanIPv6 = await answersOnIPv6(url)
     const running = endpointsOf([...named, ...(await nodesOfUser(process.env))]).filter(
-      (endpoint) => !runsInOtherContainer(endpoint),
+      (endpoint) => !runsInOtherContainer(endpoint) && !(endpoint.isIPv4Only && mayMeanIPv6),
     )
     return passAmong(running, url, 'write')
   } catch {
     return null
   }
+}
+
+/** Whether `localhost` also leads to ::1, where a tunnel to another cluster may have the port. */
+async function answersOnIPv6(url: string): Promise<boolean> {
+  const { hostname, port } = new URL(url)
+  if (hostname !== 'localhost' || port === '') return false
+  const socket = connect(Number(port), '::1')
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy())
 }
 
 /**

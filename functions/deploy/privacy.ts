@@ -45,12 +45,21 @@ export function exposureOf(
   return staysPrivate ? chosen : { ...chosen, hosts: hosts ?? routes ?? present.hosts }
 }
 
-/** Says who can call the app. `domains` are those that lead to it. */
-export function exposureText(record: FunctionRecord, domains: readonly string[]): Text {
+/**
+ * Says who can call the app. `domains` are those that lead to it. A host that listens on one
+ * address of a network has no loopback.
+ */
+export function exposureText(
+  record: FunctionRecord,
+  domains: readonly string[],
+  hasLoopback = true,
+): Text {
   const { name } = record
   if (!isPrivate(record))
     return advice`public: anyone who reaches a member can call it. To end that: ${onCluster(`functions private ${name}`)}`
-  const callers = "it answers on a member's loopback, and through `proxy` to users with --call"
+  const callers = hasLoopback
+    ? "it answers on a member's loopback, and through `proxy` to users with --call"
+    : 'no member serves apps on loopback, so it answers only through `proxy`, to users with --call'
   return domains.length > 0
     ? `public at ${domains.join(', ')}. Otherwise ${callers}.`
     : advice`private: ${callers}. To publish it: ${onCluster(`functions public ${name}`)}`

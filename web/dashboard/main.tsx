@@ -6,6 +6,7 @@ import '../theme.css'
 import './dashboard.css'
 import { signal } from '@preact/signals'
 import { render } from 'preact'
+import { isExposed } from '../../client/connection/addresses.ts'
 import type { NodeStatus } from '../../protocol/status.ts'
 import { Buckets } from './buckets.tsx'
 import {
@@ -37,7 +38,9 @@ const offered = signal<Credentials | null>(null)
 
 function usableLinkCredentials(): Credentials | null {
   const given = takeLinkCredentials()
-  if (isSecureContext) return given
+  // The page asks before it sends the token to an address without encryption.
+  if (isSecureContext)
+    return given && { ...given, addresses: given.addresses.filter((one) => !isExposed(one)) }
   if (given !== null) offered.value = given
   return null
 }

@@ -104,8 +104,9 @@ function publishedIn(
   const isIgnored = (name: string): boolean => {
     const path = join(directory, name)
     const listed = existsSync(path) && isFolder(path) ? `${name}/` : name
-    if (list.ignores(name) || list.ignores(listed)) return true
+    // A guard that is itself ignored still protects the files beside it.
     if (isForeignGuard(name)) guards.push(name)
+    if (list.ignores(name) || list.ignores(listed)) return true
     // A symbolic link may lead nowhere, or to itself.
     if (!existsSync(path) || EXPECTED.test(name)) return true
     return isLeftOut(name, reasonsAgainst(path, directory, withheld), listed)

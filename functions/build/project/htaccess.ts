@@ -50,7 +50,7 @@ function refusalsIn(lines: readonly Line[]): Refusal[] {
   let conditions: string[][] = []
   for (const line of lines) {
     const [directive = '', ...words] = Array.from(
-      line.text.matchAll(/"([^"]*)"|\S+/g),
+      line.text.matchAll(/"([^"]*)"|(?:\\.|\S)+/g),
       ([all, inner = all]) => inner,
     )
     const [first = '', second = '', flags = ''] = words
@@ -81,16 +81,19 @@ function groupsOf(conditions: readonly string[][]): ((path: string) => boolean)[
   for (const [subject = '', pattern = '', flags = ''] of conditions) {
     if (!isJoined) groups.push([])
     isJoined = /\bOR\b/i.test(flags)
-    const isOfFile = /^!?-[dfl]$/.test(pattern)
-    const holds = isOfFile
-      ? () => /^(-f|!-[dl])$/.test(pattern)
-      : /^%\{(REQUEST_URI|(REQUEST|SCRIPT)_FILENAME)\}$/.test(subject)
-        ? matcherOf(pattern)
-        : // A rule for all but a few addresses, users or cookies keeps the public out.
-          () => pattern[0] === '!' && /REMOTE_|COOKIE|Authorization/i.test(subject)
-    groups.at(-1)?.push(holds)
+    groups.at(-1)?.push(conditionOf(subject, pattern))
   }
   return groups
+}
+
+function conditionOf(subject: string, pattern: string): (path: string) => boolean {
+  if (/^!?-[dfl]$/.test(pattern)) return () => /^(-f|!-[dl])$/.test(pattern)
+  const matches = matcherOf(pattern)
+  if (/^%\{(REQUEST_URI|(REQUEST|SCRIPT)_FILENAME)\}$/.test(subject)) return matches
+  if (subject === '%{THE_REQUEST}') return (path) => matches(`GET ${path} HTTP/1.1`)
+  // An expression is not read. A rule for all but a few addresses, users or cookies keeps the public out.
+  return () =>
+    subject === 'expr' || (pattern[0] === '!' && /REMOTE_|COOKIE|Authorization/i.test(subject))
 }
 
 /** A pattern that JavaScript cannot read matches all. */

@@ -9,6 +9,7 @@ import { type Touch, WRANGLER_NAMES } from './wrangler-file.ts'
 
 export const IGNORE_FILE = '.assetsignore'
 const PROJECT_FILES = ['package.json', ...WRANGLER_NAMES]
+const ANY_NAME = /[!/](\*+|\*\.\*)\/?\s*$/
 
 /** These characters appear where a file in the code page of cmd.exe is read as Windows-1252. */
 const MISREAD = /[\u00a1-\u00bf\u0152-\u02dc\u2010-\u2122\ufffd]/g
@@ -18,6 +19,8 @@ export class IgnoreList {
   readonly #folder: string
   readonly #lines: readonly Line[]
   readonly #all: Ignore
+  /** The `!` lines that say something about a file's own name, unlike `!site/**`. */
+  readonly #asking: Ignore
   readonly #named: readonly string[]
 
   /**
@@ -32,6 +35,7 @@ export class IgnoreList {
     this.#lines = linesOf(decidingText(file).normalize(), file)
     const patterns = this.#lines.map(({ raw }) => raw)
     this.#all = ignore().add([...usual, ...patterns])
+    this.#asking = ignore().add(patterns.filter((one) => one[0] === '!' && !ANY_NAME.test(one)))
     this.#named = this.#lines
       .flatMap(({ text }) => /^!((?:[^*?\\]|\\.)+?)\/?$/.exec(text)?.[1] ?? [])
       .map((one) => one.replaceAll(/\\(.)/g, '$1').toLowerCase())
@@ -52,7 +56,8 @@ export class IgnoreList {
   /** Whether a `!` line asks for a file although it may hold this secret. */
   asksFor(name: string, { certainty }: Secret): boolean {
     const isWeak = certainty === 'possible' || certainty === 'unlikely'
-    if (isWeak && this.#all.test(name.normalize()).unignored) return true
+    const lists = [this.#all, this.#asking]
+    if (isWeak && lists.every((one) => one.test(name.normalize()).unignored)) return true
     // As a pattern, the line `![id].json` does not match the file of that name.
     return certainty !== 'certain' && this.names(name)
   }

@@ -30,6 +30,10 @@ const OF_THE_PROJECT =
 const OF_A_SERVER =
   /^(\w.{0,80})?((require\(|from )["'](node:)?(https?|express|koa|fastify)["']|\b(Deno|Bun)\.serve\()/m
 
+export function isModule(path: string): boolean {
+  return /\.[cm]?[jt]sx?$/.test(path)
+}
+
 /** Returns the real paths of those files that exist. */
 export function realPathsOf(paths: readonly (string | null | undefined)[]): string[] {
   return paths.flatMap((path) => {
@@ -141,7 +145,7 @@ export function serverFilesAmong(
     ...withheld(beside, loaded, PROBABLY_SERVER),
     ...withheld(own, loaded, SERVER_CODE),
     ...withheld(
-      own.filter((one) => one.endsWith('.json')),
+      own.filter((one) => !isModule(one)),
       loaded,
       SERVER_DATA,
     ),

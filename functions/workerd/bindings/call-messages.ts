@@ -36,8 +36,17 @@ export const OPTIONS_AT = {
 
 export type Method = keyof typeof OPTIONS_AT
 
+/** A call waits this long for an earlier watch, whose request may have been cancelled. */
+export const WATCH_DELAY_MS_MAX = 2000
+
 export type ToHost = { readonly id: string } & (
-  | { readonly type: 'call' | 'iterate'; readonly method: Method; readonly args: unknown[] }
+  | {
+      readonly type: 'call' | 'iterate'
+      readonly method: Method
+      readonly args: unknown[]
+      /** The ids of earlier watches that may still be on their way. The call runs after them. */
+      readonly after?: readonly string[]
+    }
   /** The caller's signal has aborted. */
   | { readonly type: 'abort' }
   /** The work under a lock has returned, or thrown. */

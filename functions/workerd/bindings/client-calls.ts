@@ -2,13 +2,22 @@
  * Runs the calls of `env.kv`, `env.lock` and `env.once` for a function on workerd. A call ends, and
  * frees its lock, when the function's request is gone.
  */
+
 import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { readStreamBytes } from '../../../base/text/read.ts'
 import type { Client, Held, Office } from '../../../client/client.ts'
 import { onAbort } from '../../../client/signals.ts'
 import { withGrantAdvice } from '../../bindings/refusals.ts'
-import { type FromHost, lineOf, messageIn, OPTIONS_AT, type ToHost } from './call-messages.ts'
+import {
+  type FromHost,
+  lineOf,
+  messageIn,
+  OPTIONS_AT,
+  type ToHost,
+  WATCH_DELAY_MS_MAX,
+} from './call-messages.ts'
 
 const CALL_BYTES_MAX = 64 * 1024 * 1024
 /**
@@ -35,6 +44,9 @@ export class ClientCalls {
       this.#open.get(message.id)?.hear(message)
       return void outgoing.end()
     }
+    const endMs = performance.now() + WATCH_DELAY_MS_MAX
+    while (message.after?.some((id) => !this.#open.has(id)) && performance.now() < endMs)
+      await sleep(1)
     if (incoming.socket.destroyed) return
     const call = new OpenCall(outgoing)
     this.#open.set(message.id, call)
@@ -84,7 +96,7 @@ class OpenCall {
     const options = args[at] ?? {}
     // Options of a wrong type stay as they are, so that the client refuses them.
     if (typeof options === 'object') {
-      if ('signal' in options) this.#send({ type: 'begun' })
+      if ('signal' in options || method === 'watch') this.#send({ type: 'begun' })
       args[at] = { ...options, signal }
     }
     if (WITH_WORK.includes(method)) args[at - 1] = (held: Held) => this.#delegate(held)

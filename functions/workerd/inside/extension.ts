@@ -3,7 +3,7 @@ import type { Held } from '../../../client/client.ts'
 import { decodeResult, encodeResult } from '../../../client/coordination/result-values.ts'
 import { type Method, OPTIONS_AT } from '../bindings/call-messages.ts'
 import { putInParts } from './call-size.ts'
-import { call, type Host, iterate, type Work } from './host-calls.ts'
+import { call, type Host, iterate, type Work, watch } from './host-calls.ts'
 
 export { unavailable } from '../../bindings/unavailable.ts'
 export { logUncaughtErrors } from './uncaught-log.ts'
@@ -38,7 +38,7 @@ export function kv({ host }: Inner): Record<string, Callable> {
       putInParts(items, (part) => call(host, 'putMany', [part, options])),
     list: (...args) => listing(host, 'list', args),
     listBytes: (...args) => listing(host, 'listBytes', args),
-    watch: (...args) => iterate(host, 'watch', args),
+    watch: (...args) => watch(host, args),
     elected: (...args) => iterate(host, 'elected', args),
     lock: lock({ host }),
     once: once({ host }),

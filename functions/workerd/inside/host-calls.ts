@@ -8,6 +8,7 @@ import {
   messageIn,
   OPTIONS_AT,
   type ToHost,
+  WATCH_DELAY_MS_MAX,
 } from '../bindings/call-messages.ts'
 import { requireSmall } from './call-size.ts'
 
@@ -16,6 +17,12 @@ import { requireSmall } from './call-size.ts'
  * the message.
  */
 const THROWN_CHARS_MAX = 4096
+
+/**
+ * The time at which each watch was sent that the host has not yet confirmed. Later calls name these
+ * to the host instead of awaiting them, because a promise of another request may never settle.
+ */
+const opening = new Map<string, number>()
 
 export interface Host {
   readonly fetch: typeof fetch
@@ -56,19 +63,26 @@ export async function call(
   }
 }
 
-export async function* iterate(
-  host: Host,
-  method: Method,
-  args: unknown[],
-): AsyncGenerator<unknown> {
-  for await (const { type, value } of exchange(host, {
-    type: 'iterate',
-    id: crypto.randomUUID(),
-    method,
-    args,
-  })) {
-    if (type === 'item') yield value
-  }
+export function iterate(host: Host, method: Method, args: unknown[]): AsyncGenerator<unknown> {
+  return itemsOf(exchange(host, { type: 'iterate', id: crypto.randomUUID(), method, args }))
+}
+
+/** Starts at the call, and not at the first iteration, so that it sees all later writes. */
+export function watch(host: Host, args: unknown[]): AsyncGenerator<unknown> {
+  const id = crypto.randomUUID()
+  const messages = exchange(host, { type: 'iterate', id, method: 'watch', args })
+  const begun = messages.next()
+  opening.set(id, Date.now())
+  const forget = (): boolean => opening.delete(id)
+  begun.then(forget, forget)
+  return (async function* () {
+    await begun
+    yield* itemsOf(messages)
+  })()
+}
+
+async function* itemsOf(messages: AsyncIterable<FromHost>): AsyncGenerator<unknown> {
+  for await (const { type, value } of messages) if (type === 'item') yield value
 }
 
 async function* exchange(
@@ -88,7 +102,8 @@ async function* exchange(
   }
   requireSmall(request.method, request.args)
   const abort = (): void => tell(host, { type: 'abort', id: request.id })
-  const response = await send(host, request)
+  for (const [id, atMs] of opening) if (Date.now() - atMs > WATCH_DELAY_MS_MAX) opening.delete(id)
+  const response = await send(host, { ...request, after: [...opening.keys()] })
   if (!response.ok) throw new Error(await response.text())
   // The host has only now registered the call, so it would have ignored an abort that was sent
   // earlier.

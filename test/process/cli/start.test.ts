@@ -130,7 +130,8 @@ test('a terminal gets the one line that adds a machine, also after a rotation', 
   await interrupt(node)
   const [topic] = readFileSync(n1.kept, 'utf8').split('.')
   assert.is(await n2.run(`grep -rl ${topic} .`, 1), '', 'no copy of the topic is left')
-  await n2.start(QUICK, 'cluster.founded')
+  assert.match(await n2.run(QUICK, 1), /has left its cluster.*invite.*--new/s)
+  await n2.start(`${QUICK} --new`, 'cluster.founded')
 })
 
 test('an invitation admits one node for its time, and gives a client nothing', async () => {

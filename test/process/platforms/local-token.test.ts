@@ -74,13 +74,13 @@ async function rolesOf(calls: readonly string[], env: Env, runtime?: RuntimeName
 }
 
 /** Another program, which asks every caller for a token. */
-async function startStranger(port = 0) {
+async function startStranger(port = 0, host = '127.0.0.1') {
   const offers: string[] = []
   const server = createServer().on('upgrade', ({ headers }, socket) => {
     offers.push(headers['sec-websocket-protocol'] ?? '')
     socket.on('error', () => {}).end('HTTP/1.1 401 Unauthorized\r\ncontent-length: 0\r\n\r\n')
   })
-  await once(server.listen(port, '127.0.0.1').unref(), 'listening')
+  await once(server.listen(port, host).unref(), 'listening')
   return { offers, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
@@ -108,6 +108,16 @@ onMac('a program connects with the address, with localhost and with none', async
   }
   assert.equal(await rolesOf([`'${url}'`, ''], elsewhere()), ['unauthorised', 'unreachable'])
 })
+
+onMac(
+  'localhost gets no token of this node while another program has its port on ::1',
+  async () => {
+    const { url, env } = await startNode(['--listen', '127.0.0.1:0'])
+    await startStranger(Number(new URL(url).port), '::1')
+    const calls = [`'${url.replace('127.0.0.1', 'localhost')}'`, `'${url}'`]
+    assert.equal(await rolesOf(calls, env), ['unauthorised', 'write'])
+  },
+)
 
 onMac('the examples run as they are, also the one without the library', async () => {
   const { url, env } = await sharedNode()

@@ -82,12 +82,19 @@ test('over plain HTTP, the page sends no token before the user has agreed', asyn
   const signIn = page.getByRole('button', { name: 'Sign in' })
   await signIn.click()
   assert.equal(await axeFindings(page), [])
-  await page.screenshot({ path: '/tmp/consent.png' })
   assert.not.match(sent.join(), token)
   await page.getByLabel('Sign in without encryption').check()
   await signIn.click()
   await shows(page, 'Apps', 'shop')
   assert.match(sent.join(), token)
+
+  const asked: string[] = []
+  page.on('request', (request) => asked.push(request.url()))
+  await page.goto('about:blank')
+  asked.length = 0
+  await page.goto(`${url}/#token=${token}&nodes=${url.replace('127.0.0.1', 'node.test')}`)
+  await shows(page, 'Apps', '/fn/shop/')
+  assert.not.match(asked.join().replaceAll(/#[^,]*/g, ''), 'node.test')
   await page.close()
 })
 

@@ -201,6 +201,7 @@ terminal('no secret is kept, and none that an earlier version has kept', async (
     'put db/password hunter2',
     'functions env shop set STRIPE=abc',
     `put a ${'0123456789abcdef'.repeat(4)}`,
+    'put ci Qm3v8LxT2pZk7RbN-w4Yh9Cs1Df6Gj0Ue-5Aa8Vt2Mo',
     'put db postgres://ann:hunter2@db',
   ]
   writeFileSync(historyFile, `${secret.join('\n')}\nget old\n`)

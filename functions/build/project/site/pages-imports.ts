@@ -8,12 +8,13 @@ import { compile, type Job } from '../compile.ts'
 import { bindingNamesOf, type Config } from '../config.ts'
 import { ruleModules } from '../module-rules.ts'
 import { sourceText } from '../project-text.ts'
+import { isModule } from '../withheld-files.ts'
 import { isFolder } from '../wrangler-file.ts'
 
 export interface Imports {
   /** The real paths of the JavaScript and TypeScript modules. */
   readonly modules: readonly string[]
-  /** The JSON files that they import. */
+  /** The other files that they import, such as JSON, SQL or Wasm. */
   readonly data: readonly string[]
   /** The folders that `assets:` imports name, by the URL path at which they are expected. */
   readonly folders: ReadonlyMap<string, string>
@@ -35,11 +36,18 @@ export async function importsOf(job: Job): Promise<Imports> {
   const root = realpathSync(job.options.root)
   const folders = new Map<string, string>()
   const plugin = assetImports(folders)
-  const plugins = [plugin, ruleModules(job.options, (path) => path, job.touch), lenient]
+  const separate: string[] = []
+  const keepApart = (path: string): string => {
+    separate.push(path)
+    return path
+  }
+  const plugins = [plugin, ruleModules(job.options, keepApart, job.touch), lenient]
   const { inputs } = await compile(job, { sourcemap: false, plugins })
-  const all = Object.keys(inputs).map((path) => resolve(root, path))
-  const modules = all.filter((path) => /\.[cm]?[jt]sx?$/.test(path))
-  return { modules, data: all.filter((path) => path.endsWith('.json')), folders, plugin }
+  const all = Object.keys(inputs).map((path) => resolve(root, path.replace(/\?as=\w+$/, '')))
+  const { modules = [], data = [] } = Object.groupBy(all, (path) =>
+    isModule(path) ? 'modules' : 'data',
+  )
+  return { modules, data: [...data, ...separate], folders, plugin }
 }
 
 /** Pages can take bindings from Cloudflare's dashboard, and then no file declares them. */

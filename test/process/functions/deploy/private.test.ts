@@ -211,4 +211,10 @@ released('an upgrade keeps apps public, and no app is private before it has ende
   await assertPrivate('early')
 })
 
+isolated('deploy does not promise loopback where no host listens on it', async () => {
+  await cleanUp()
+  const [app] = await startApps([{ args: ['--functions', `${LAN}:${await freePort()}`] }])
+  assert.match(await (app as AppNode).raft('deploy', 'notes', MODULE), 'only through `proxy`')
+})
+
 test.run()

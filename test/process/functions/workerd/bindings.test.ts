@@ -45,6 +45,12 @@ const CASES: Record<string, [code: string, expected: unknown]> = {
     for await (const { value } of env.kv.watch(K, { from: revision })) return new TextDecoder().decode(value)`,
     'seen',
   ],
+  'watch-before-next': [
+    `const changes = env.kv.watch(K, { signal: AbortSignal.timeout(20_000) })
+    await env.kv.put(K, 'early')
+    for await (const { value } of changes) return new TextDecoder().decode(value)`,
+    'early',
+  ],
   lock: [
     `const add = async ({ proof }) => env.kv.txn({ if: [proof], do: [['put', K, (await env.kv.get(K) ?? '') + 'x']] })
     await Promise.all([1, 2, 3].map(() => env.lock(K, add)))

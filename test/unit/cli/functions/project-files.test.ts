@@ -260,6 +260,10 @@ test('a file that Apache denies is left out and listed, and a line brings it in'
       'privé/notes.txt',
     ],
     [rule('RewriteCond %{REMOTE_ADDR} !^10\\.', 'RewriteRule notes - [F]'), 'privé/notes.txt'],
+    [rule('RewriteCond %{THE_REQUEST} ^GET\\ /priv', 'RewriteRule ^ - [F]'), 'privé/notes.txt'],
+    [rule('RewriteCond %{THE_REQUEST} !\\ HTTP/1\\.1$', 'RewriteRule ^ - [F]'), null],
+    [rule(`RewriteCond expr "! -R '10.0.0.0/8'"`, 'RewriteRule notes - [F]'), 'privé/notes.txt'],
+    [{ 'privé/.htaccess': deny, '.assetsignore': '.*' }, 'privé/notes.txt'],
     [rule('RewriteCond %{HTTP_USER_AGENT} robot', 'RewriteRule .* - [F]'), null],
     [rule('RewriteCond %{HTTP_REFERER} !^https://a', 'RewriteRule txt$ - [F]'), null],
     [rule('RewriteCond %{REQUEST_FILENAME} !-f', 'RewriteRule . - [F]'), null],
@@ -290,9 +294,11 @@ test("a Worker's assets lack its code and all that is hidden, until a line asks 
   const files = {
     'wrangler.json': { name: 'a', main: 'src/index.js', assets: { directory: '.' } },
     'src/index.js':
-      'import "../auth.js"; import a from "../a.json"; export default { fetch: () => Response.json(a) }',
+      'import "../auth.js"; import a from "../a.json"; import q from "../q.sql"; import b from "../b.bin"; export default { fetch: () => Response.json([a, q, b]) }',
     'auth.js': 'console.log(1)',
     'a.json': {},
+    'q.sql': 'select 1',
+    'b.bin': 'b',
     ...{
       'index.html': '',
       '.npmrc': '',
@@ -305,9 +311,11 @@ test("a Worker's assets lack its code and all that is hidden, until a line asks 
   assert.equal(names, ['/.well-known/a', '/index.html'])
   const asked = await outcomeOf({ ...files, '.assetsignore': '!a.json\n!auth.js' })
   assert.equal(asked.names, ['/.well-known/a', '/a.json', '/index.html'])
+  const allowList = { '.assetsignore': '/*\n!/www\n!/www/**', 'www/a': '', 'www/.npmrc': '' }
+  assert.equal((await outcomeOf({ ...files, ...allowList })).names, ['/www/a'])
   assert.match(
     warnings.join(),
-    /src\/index.js \(server code\).*\.aws \(hidden\), \.npmrc \(hidden\), a\.json \(data that the server imports\), talk.key/,
+    /src\/index.js \(server code\).*\.aws \(hidden\), \.npmrc \(hidden\), a\.json \(data that the server imports\), b\.bin .*q\.sql .*talk.key/,
   )
   assert.ok(
     (await outcomeOf({ ...files, '.assetsignore': '!talk.key' })).names.includes('/talk.key'),

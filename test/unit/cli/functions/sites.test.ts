@@ -99,7 +99,7 @@ test('no secret is published, by name, content or link, even on request', async 
   const { files, warnings } = await plan(folder, { topicFile })
   assert.equal(files, pathsOf({ ...harmless, home: '' }))
   assert.match(warnings.join(), /n1 \(a data directory\), notes.txt \(a topic\).*!NAME: .npmrc/)
-  writeFiles(folder, { '.assetsignore': '!*\n!backup' })
+  writeFiles(folder, { '.assetsignore': '!?*\n!backup' })
   const wanted = pathsOf({ ...harmless, ...doubtful, home: '', out: '' })
   assert.equal((await plan(folder, { topicFile })).files, wanted)
   assert.match(

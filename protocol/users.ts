@@ -143,6 +143,8 @@ export interface UserInfo {
   /** Set if the user's token, or the last one before a revocation, is a roaming one. */
   readonly roaming?: true
   readonly hasPassword: boolean
+  /** Set if its S3 keys end with each rotation of the cluster's secret. */
+  readonly rotatesS3Keys?: true
   /** The roles that it was given through etcd's API. */
   readonly roles: readonly string[]
   /**

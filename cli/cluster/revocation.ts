@@ -1,7 +1,7 @@
 /**
- * The steps after a revocation. A member's disk reveals the S3 keys of all named users, and those
- * keys stay valid when the cluster secret is rotated. The nodes replace the keys of apps by
- * themselves. The operator decides whether to replace those of other users.
+ * The steps after a revocation. A member's disk reveals the S3 keys of all named users. The nodes
+ * replace those of apps and the derived ones of administrators when the secret is rotated. The
+ * operator decides whether to replace those of other users.
  */
 
 import { advice, messageIn, onCluster } from '../../base/pure/advice.ts'
@@ -9,6 +9,7 @@ import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client } from '../../client/client.ts'
 import { isFunctionUser, usersOf } from '../../functions/workerd/account.ts'
+import type { UserInfo } from '../../protocol/users.ts'
 import {
   CommandError,
   failureOf,
@@ -42,17 +43,18 @@ export async function withRevocation(
   if (replaces && !revokes) throw new UsageError('--replace-keys needs --revoke')
   // The users are listed first, because the revocation ends this connection.
   const both = async (client: Client, view: View) => ({
-    names: mayRevoke ? await exposedUsers(client) : [],
+    users: mayRevoke ? await exposedUsers(client) : [],
     ...(await change(client, view)),
   })
-  const { names, code, revoked } = await withClient(invocation, 'admin', both, STAYING)
+  const { users, code, revoked } = await withClient(invocation, 'admin', both, STAYING)
+  const names = users.filter((user) => replaces || !user.rotatesS3Keys).map(({ name }) => name)
   if (!revoked || names.length === 0) return code
   if (!replaces) warn(invocation.io, advice`${exposedText(names)}. ${REMEDY}`)
   else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)
   return code
 }
 
-async function exposedUsers(client: Client): Promise<string[]> {
+async function exposedUsers(client: Client): Promise<UserInfo[]> {
   const users = await usersOf(client).catch((error) => {
     // A custom state machine has no users.
     if (failureOf(error).code === 'unsupported') return []
@@ -61,7 +63,6 @@ async function exposedUsers(client: Client): Promise<string[]> {
   return users
     .filter((user) => user.hasToken || user.hasPassword)
     .filter((user) => !isFunctionUser(user))
-    .map(({ name }) => name)
 }
 
 function exposedText(names: readonly string[]): string {

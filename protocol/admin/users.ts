@@ -37,6 +37,7 @@ const USER: Field<UserInfo> = object<UserInfo>({
   hasToken: FLAG,
   roaming: optional(TRUE),
   hasPassword: FLAG,
+  rotatesS3Keys: optional(TRUE),
   roles: list(TEXT),
   grants: list(
     object({ access: words(['read', 'write', 'readwrite']), keys: GRANTED, role: optional(TEXT) }),

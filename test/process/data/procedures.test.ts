@@ -66,6 +66,9 @@ const PROCEDURES: Record<string, (cluster: FurnishedCluster) => Promise<unknown>
     const statusOf = async (used: Credentials, path: string) =>
       (await raw(await endpointOf(first.node), used, { path })).status
     assert.is(await statusOf(ofApp, '/fn-stateful'), 200)
+    await first.raft('user', 'add', 'boss', '--admin')
+    const ofAdmin = await cluster.keysOf('boss', 'files')
+    assert.is(await statusOf(ofAdmin, '/files'), 200)
     const id = await idOf(stolen)
     await stolen.killAll()
     await first.until('object-write/during?1')
@@ -76,6 +79,8 @@ const PROCEDURES: Record<string, (cluster: FurnishedCluster) => Promise<unknown>
       [await statusOf(ofApp, '/fn-stateful'), await statusOf(keys, '/files')],
       [403, 200],
     )
+    assert.is(await statusOf(ofAdmin, '/files'), 403)
+    assert.is(await statusOf(await cluster.keysOf('boss', 'files'), '/files'), 200)
     assert.match(stderr, 'which stay valid: alice.')
     const printed = await first.raft('token', 'rotate', '--revoke', '--replace-keys')
     assert.is(await statusOf(keys, '/files'), 403)

@@ -148,6 +148,7 @@ function infoOf(users: UserDirectory, user: Account): UserInfo {
     hasToken: tokenHash !== null,
     ...(user.roaming && { roaming: true }),
     hasPassword: passwordHash !== null,
+    ...(roles.includes(ROOT_ROLE) && !user.s3Secret && { rotatesS3Keys: true }),
     roles,
     grants,
   }

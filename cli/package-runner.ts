@@ -14,7 +14,9 @@ const NAME = 'raft-p2p'
  * Yarn 2 and later.
  */
 const LENT_FOLDER = /\/(node_modules\/\.bin|xfs-[\da-f]+)$/
-/** Keeps a hint that is pasted in another folder from running the registry's package of that name. */
+/**
+ * Keeps a hint that is pasted in another folder from running the registry's package of that name.
+ */
 const INSTALLED_ONLY = '--no-install'
 const CACHE = /\/(_npx|dlx|dlx-\d+|\.?bunx-[^/]*)\//
 

@@ -181,3 +181,11 @@ export function invalid(
     advice`${name} must be ${required}, but is ${shown.length > 100 ? `${shown.slice(0, 100)}...` : shown}`,
   )
 }
+
+export function needsAdmin(): ObjectError {
+  const how = onMachine('a member', 'token --role admin')
+  return new ObjectError(
+    'AccessDenied',
+    plain(advice`this needs the admin role. Run it beside a node, or pass the token of ${how}`),
+  )
+}

@@ -23,7 +23,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       'deploy <name> --rollback': 'deploy the previous code again',
     },
     notes: [
-      "A new app is private: it answers on a member's loopback, and through `proxy` to users with --call. --public, --port, --host or a domain publishes it.",
+      "A new app is private: it answers on a member's loopback, and through `proxy` to roaming users with --call. --public, --port, --host or a domain publishes it.",
       '--port, --host, --cron, --watch and --retries stay for later versions, until you give them as none.',
       'A deployed function keeps its engine until you give --engine, and stays a site or a server until you give --kind.',
     ],

@@ -26,7 +26,7 @@ import type { AddClusterFlags } from '../output/types.ts'
 const DETAILS = /^(election|vote|role|snapshot|founding|autopilot)\./
 
 const CLEAR_TEXT =
-  'Links between nodes are encrypted. Clients on other machines send their tokens in clear text, unless the node has --tls-cert and --tls-key.'
+  'Links between nodes are encrypted. HTTP and etcd clients on other machines send their tokens in clear text, unless the node has --tls-cert and --tls-key.'
 
 export interface ProgressParts {
   /** Prints one line, which includes its newline. */

@@ -100,7 +100,7 @@ async function keepMajority(node: NodeDirectory): Promise<void> {
 
 function hasLastCopy(path: string): boolean {
   const identity = identityOf(path)
-  return identity !== null && !identity.successor && isOnlyMember(identity)
+  return identity !== null && isOnlyMember(identity)
 }
 
 function mayRejoin(invocation: Invocation, path: string, notes: string[]): Promise<boolean> {

@@ -25,7 +25,7 @@ import { onEndingSignal } from '../signals.ts'
 import type { NodePool } from './node-pool.ts'
 import { type Ports, recordProxy } from './running-proxy.ts'
 
-const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onMachine('a member', 'user add NAME --roaming')}\``
+const MAKE_A_TOKEN = advice`An administrator makes a roaming token with \`${onMachine('a member', 'user add NAME --roaming')}\`, or for an existing user with \`${onMachine('a member', 'user token NAME --roaming')}\``
 const HINTS = {
   unauthorised: MAKE_A_TOKEN,
   unreachable: null,
@@ -96,10 +96,7 @@ async function poolOf(target: Target): Promise<NodePool> {
   const user = roamingTokenOf(target.token)
   const capability = user?.capability ?? (await target.proof())
   if (capability === null)
-    throw new UsageError(
-      'the proxy needs the topic or a roaming token, but has neither',
-      MAKE_A_TOKEN,
-    )
+    throw new UsageError('the proxy needs a roaming token, but has none', MAKE_A_TOKEN)
   await loadNativeCode()
   const { NodePool } = await import('./node-pool.ts')
   return new NodePool(target, { capability, role: 'read', ...(user && { user }) })

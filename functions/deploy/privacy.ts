@@ -58,8 +58,8 @@ export function exposureText(
   if (!isPrivate(record))
     return advice`public: anyone who reaches a member can call it. To end that: ${onCluster(`functions private ${name}`)}`
   const callers = hasLoopback
-    ? "it answers on a member's loopback, and through `proxy` to users with --call"
-    : 'no member serves apps on loopback, so it answers only through `proxy`, to users with --call'
+    ? "it answers on a member's loopback, and through `proxy` to roaming users with --call"
+    : 'no member serves apps on loopback, so it answers only through `proxy`, to roaming users with --call'
   return domains.length > 0
     ? `public at ${domains.join(', ')}. Otherwise ${callers}.`
     : advice`private: ${callers}. To publish it: ${onCluster(`functions public ${name}`)}`

@@ -147,7 +147,10 @@ type Pipeline = Exchange[]
 
 /** The reason in a WebSocket close frame, which may have at most 123 bytes. */
 const TOPIC_ALONE = advice`\`start\` made this cluster or its secret was renewed, so the topic alone is not enough: \`${onMachine('a member', 'token')}\` prints a token`
-/** Stands in for the remote address (`origin`) of clients whose link has none, such as a relayed one. */
+/**
+ * Stands in for the remote address (`origin`) of clients whose link has none, such as a relayed
+ * one.
+ */
 const LINKED = 'link'
 /** Stands in for the remote address of clients inside this process. */
 const IN_PROCESS = 'process'

@@ -21,9 +21,12 @@ import { type IdentityRecord, readIdentity } from '../storage/identity.ts'
 
 const DAMAGE_CODES: readonly string[] = ['corrupt-log', 'corrupt-snapshot', 'storage-lost']
 
-/** Whether this node is the only member that it knows of, so that no other node has its data. */
-export function isOnlyMember({ members, publicKey }: IdentityRecord): boolean {
-  return members.length === 1 && members[0]?.nodeKey === publicKey
+/**
+ * Whether no other node has this one's data. A removed node may have stopped while it replayed its
+ * log, and then knows only the first members.
+ */
+export function isOnlyMember({ members, publicKey, removed }: IdentityRecord): boolean {
+  return !removed && members.length === 1 && members[0]?.nodeKey === publicKey
 }
 
 export function salvageCommand(directory: string): Text {

@@ -13,7 +13,7 @@ import type { StateRequests } from '../../protocol/admin/table.ts'
 import { ID_DIGITS, isId } from '../../protocol/object-names.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/objects.ts'
 import { type Cutting, refusalOfReader } from '../../protocol/points.ts'
-import { clusterError, invalid, ObjectError } from '../errors.ts'
+import { clusterError, invalid, needsAdmin, ObjectError } from '../errors.ts'
 import { type CutSegment, cutSegments, cuttingFor, UNIT_BYTES } from '../segments/cutter.ts'
 import { encodeIndex, type Segment } from '../segments/segment-index.ts'
 import { catchUp, inNativeForm } from './node-host.ts'
@@ -53,10 +53,7 @@ export function withStateDownloads(
     const download = new StateDownload(parts)
     const requireAdmin = (): void => {
       if (user === undefined ? role() === 'admin' : user.rank === 'root') return
-      throw new ObjectError(
-        'AccessDenied',
-        'this needs the admin role; connect with the topic or the admin token',
-      )
+      throw needsAdmin()
     }
     const request = async (message: Uint8Array): Promise<Uint8Array> => {
       const { head } = decodeMessage(message)

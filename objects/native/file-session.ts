@@ -22,7 +22,7 @@ import {
 import { copiesOf } from '../chunks/holder-sets.ts'
 import { layoutOf } from '../chunks/placement.ts'
 import { EmptyDatabases } from '../databases/empty-databases.ts'
-import { errorOfOutcome, found, invalid, ObjectError, requireDone } from '../errors.ts'
+import { errorOfOutcome, found, invalid, needsAdmin, ObjectError, requireDone } from '../errors.ts'
 import { disksOf } from '../health.ts'
 import { type Caller, type Host, propose } from '../host.ts'
 import { pointBeforeDelete } from '../points/before-delete.ts'
@@ -125,10 +125,7 @@ export class FileSession {
     await store.host.catchUp()
     if (caller.isAdmin?.() || (request.type === 'credentials' && request.user === ownName?.()))
       return
-    throw new ObjectError(
-      'AccessDenied',
-      'this needs the admin role; connect with the topic or the admin token',
-    )
+    throw needsAdmin()
   }
 
   async #run(request: FileRequest, body: Uint8Array): Promise<unknown> {

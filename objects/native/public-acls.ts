@@ -10,7 +10,9 @@ const ROWS_PER_TURN = 2000
 /** Only a row with this text is decoded. */
 const PUBLIC_ACL = Buffer.from('"isPublic":true')
 
-/** Sets `hasPublicAcls`, unless the bucket is public anyway or the caller sees only a part of it. */
+/**
+ * Sets `hasPublicAcls`, unless the bucket is public anyway or the caller sees only a part of it.
+ */
 export async function withPublicAcls(host: Host, info: BucketInfo): Promise<BucketInfo> {
   if (info.isPublic || !info.objects) return info
   return (await hasPublicAcl(host, info.name)) ? { ...info, hasPublicAcls: true } : info

@@ -91,7 +91,8 @@ function conditionOf(subject: string, pattern: string): (path: string) => boolea
   const matches = matcherOf(pattern)
   if (/^%\{(REQUEST_URI|(REQUEST|SCRIPT)_FILENAME)\}$/.test(subject)) return matches
   if (subject === '%{THE_REQUEST}') return (path) => matches(`GET ${path} HTTP/1.1`)
-  // An expression is not read. A rule for all but a few addresses, users or cookies keeps the public out.
+  // An expression is not read. A rule for all but a few addresses, users or cookies keeps the
+  // public out.
   return () =>
     subject === 'expr' || (pattern[0] === '!' && /REMOTE_|COOKIE|Authorization/i.test(subject))
 }

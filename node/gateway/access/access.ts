@@ -112,7 +112,7 @@ function permits(role: ClientRole, wanted: ClientRole): boolean {
 /** Returns null when `role` is at least `wanted`, and otherwise the error. */
 export function refusalWithout(role: ClientRole, wanted: ClientRole): ErrorBody | null {
   if (permits(role, wanted)) return null
-  const how = advice`get it beside a node with ${onMachine('a member', `token --role ${wanted}`)}, or connect with the topic (in a program with role: '${wanted}')`
+  const how = advice`get it beside a node with ${onMachine('a member', `token --role ${wanted}`)}. A program beside a node passes role: '${wanted}'`
   const rotated = wanted === 'admin' ? '. After a rotation, only a new token administers' : ''
   return errorBody(
     'unauthorised',

@@ -163,7 +163,7 @@ test('the proof of a roaming token gives no rights without the token', async () 
       .finally(() => db.close()),
     'unauthorised',
   )
-  assert.match((await raft(['proxy', ...as(plain)])).stderr, 'needs the topic or a roaming token')
+  assert.match((await raft(['proxy', ...as(plain)])).stderr, 'needs a roaming token')
 })
 
 for (const [action, runtime] of [

@@ -79,7 +79,7 @@ withRelease(`Workflows that ${LAST_RELEASE} has begun finish`, async () => {
   const statusOf = (id: string, wanted: string) =>
     app.until(`status,${id}`, ({ status }) => status === wanted, 'old')
   const workflows = [{ name: 'flow', binding: 'FLOW', class_name: 'Flow' }]
-  await old.raft('deploy', projectOf('old', CODE, { workflows }))
+  await old.raft('deploy', projectOf('old', CODE, { workflows }), '--public')
   for (const id of [...COMPLETING, 'undoes']) await old.ask(`create,${id}`, 'old')
   for (const id of ['waits', 'paused', 'sleeps', 'retries']) await statusOf(id, 'waiting')
   for (const path of ['pause,paused', 'sendEvent,early']) await old.ask(path, 'old')

@@ -89,7 +89,7 @@ export class Forwarder {
       return this.#gets.get(headOf(incoming, headers), outgoing, done, editHeaders)
     if (!hasBody && !WITHOUT_BODY.includes(method)) headers.push('content-length', '0')
     const mayClose = 'path' in target && (isChunked || Number(length) > 0)
-    let isAnswered = false
+    let received: IncomingMessage | undefined
     const hop = request({
       ...('path' in target ? { socketPath: target.path } : target),
       ...(mayClose
@@ -104,10 +104,10 @@ export class Forwarder {
     // Otherwise Deno resends the request when the connection closes, whatever its method.
     hop.reusedSocket = false
     hop.on('error', (error) => {
-      if (!isAnswered && !outgoing.headersSent) refuseAfter(error, outgoing)
+      if (received === undefined && !outgoing.headersSent) refuseAfter(error, outgoing)
     })
     hop.on('response', (answer) => {
-      isAnswered = true
+      received = answer
       // If the function's response is cut short, drop the caller's connection, so that the
       // truncated body does not look complete.
       answer.on('error', () => outgoing.destroy())
@@ -121,7 +121,10 @@ export class Forwarder {
       if (hasBody) incoming.unpipe(hop).resume()
     })
     outgoing.on('close', () => {
-      if (!outgoing.writableFinished || !hop.writableFinished) hop.destroy()
+      if (outgoing.writableFinished && hop.writableFinished) return
+      hop.destroy()
+      // If the whole answer has arrived, Node waits for it to be read, which nobody does now.
+      received?.destroy()
     })
     if (!hasBody) return void hop.end()
     // An empty write sends the request head at once, without garbling bytes beyond ASCII.

@@ -134,7 +134,11 @@ export const deploy: Run = async (invocation) => {
             record.name,
             urls,
           )),
-      exposureText(record, domains, hasFailed || nodes.length === 0 || reported.length > 0),
+      exposureText(
+        record,
+        domains,
+        reported.length > 0 || !nodes.some(({ state }) => state === 'serving'),
+      ),
       ...engineNote(record),
       ...recognisedNote(plan),
       ...(isKeptRunning(record)

@@ -26,6 +26,7 @@ export interface PlaceholderParts {
 }
 
 const RECONNECT_MS = 500
+const FIRST_RETRY_MS = 20
 const CLOSE_MS_MAX = 2000
 
 export class Placeholder {
@@ -60,13 +61,14 @@ export class Placeholder {
   }
 
   async #followAlways(): Promise<void> {
-    while (!this.#retired.signal.aborted) {
+    // The first round ends at once if a new cluster draws its secret, and a `deploy` may follow.
+    for (let waitMs = FIRST_RETRY_MS; !this.#retired.signal.aborted; waitMs *= 2) {
       const round = linkedSignal(this.#retired.signal)
       // `#follow` ends when the tokens are rotated, or when its lease ends. The next call publishes
       // the key anew.
       await this.#follow(round.signal).catch(() => {})
       round.abort()
-      await pause(RECONNECT_MS)
+      await pause(Math.min(waitMs, RECONNECT_MS))
     }
   }
 

@@ -22,7 +22,7 @@ const Bucket = 'fn-stateful'
 async function start() {
   const [app] = (await startApps([{ args: ['--s3', '127.0.0.1:0'] }])) as [AppNode]
   const keys = await asAdmin(app.node, (admin) =>
-    addUser(admin, 'backup', { write: [{ bucket: '*' }] }),
+    addUser(admin, 'backup', { write: [{ bucket: Bucket }] }),
   )
   return { app, s3: sdkClient(await endpointOf(app.node), keys) }
 }

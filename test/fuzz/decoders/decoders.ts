@@ -258,6 +258,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
     'finds the line of an error that decodeText has thrown',
   'functions/build/project/project-text.ts#isPresent': 'asks the file system',
   'functions/build/project/secret-files.ts#isProgram': 'matches two patterns, and returns no value',
+  'functions/build/project/withheld-files.ts#isModule': 'matches a pattern, and returns no value',
   'directory/directory.ts#readSmall': 'returns the bytes of a file',
   'cli/objects/unshare.ts': 'the expiry of links that it has written itself',
   'functions/build/project/site/pages-functions.ts': 'the address of its own file',

@@ -150,4 +150,17 @@ test('a node with --stay-left that was killed as it left erases the secret when 
   for (const name of ['topic', 'wal']) assert.not(existsSync(join(data, name)), name)
 })
 
+test('rejoin does not call the data of a removed founder the only copy', async () => {
+  const data = temporaryDirectory()
+  const node = new NodeProcess({ data, args: [...FLAGS, '--expect', '1'] })
+  const url = await node.ready()
+  assert.match((await raft(['get', 'a', '--data', data, '--connect', url])).stderr, 'either --data')
+  await node.stop()
+  // Such a node has replayed only the first configuration when it learns of its removal.
+  openIdentity(nodeDisk, data, { makeKeyPair: newKeyPair }).update({ removed: true })
+  const { stdout, stderr } = await raft(['rejoin', '--data', data])
+  assert.match(stdout, 'now lies in')
+  assert.not.match(stderr, 'no other node has its data')
+})
+
 test.run()

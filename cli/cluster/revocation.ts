@@ -48,6 +48,12 @@ export async function withRevocation(
   })
   const { users, code, revoked } = await withClient(invocation, 'admin', both, STAYING)
   const names = users.filter((user) => replaces || !user.rotatesS3Keys).map(({ name }) => name)
+  const renewed = users.map(({ name }) => name).filter((name) => !names.includes(name))
+  if (revoked && renewed.length > 0)
+    warn(
+      invocation.io,
+      advice`the S3 keys of these administrators end too: ${escapeControls(renewed.join(', '))}. If one uses S3, get the new keys with: ${onCluster('bucket access BUCKET --user NAME')}`,
+    )
   if (!revoked || names.length === 0) return code
   if (!replaces) warn(invocation.io, advice`${exposedText(names)}. ${REMEDY}`)
   else if (!switchFlag(invocation, 'dry-run')) await replaceKeys(invocation, names)

@@ -64,7 +64,7 @@ export const join: Run = async (invocation) => {
     const { stayLeft, data, logFormat, logLevel } = optionsOf(invocation, given, randomTopic())
     const write = (line: string) => void invocation.io.stderr.write(line)
     const log = createLog({ format: logFormat, level: logLevel, color: false, write })
-    if (stayLeft && (await idleIfLeft(data, log))) return 'idled' as const
+    if (stayLeft && (await idleIfLeft(data, invocation.io.env, log))) return 'idled' as const
     throw error
   })
   if (settled === 'idled') return EXIT.ok
@@ -183,7 +183,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
   const functionFlags = options.functions ? serveFlags(options) : []
   surviveExhaustion(log)
   tuneV8()
-  if (options.stayLeft && (await idleIfLeft(options.data, log))) return EXIT.ok
+  if (options.stayLeft && (await idleIfLeft(options.data, invocation.io.env, log))) return EXIT.ok
   const ending = new Ending(log)
   if (parsed.isPhrase && options.lan && !isLoopback(options.listen.host)) {
     const detail = 'a phrase can be guessed, and any machine that knows it can become a member'
@@ -257,7 +257,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     void shellOn(invocation, node.directory).then(() => ending.end('the shell was left'))
   const { code, reason } = await Promise.race([node.stopped, ending.ended])
   log(code === 0 ? 'info' : 'error', 'node.stopped', { code, reason })
-  if (options.stayLeft && (await idleIfLeft(node.directory, log))) return EXIT.ok
+  if (options.stayLeft && (await idleIfLeft(node.directory, invocation.io.env, log))) return EXIT.ok
   if (options.stayLeft && (await idleIfRemoved(node.directory, log))) return EXIT.ok
   await endIfDiskHangs(code)
   return code

@@ -16,7 +16,9 @@ import { nodeDisk } from '../../directory/node-disk.ts'
 import { eraseSecrets } from '../../node/local/erase-secrets.ts'
 import type { Log } from '../../options/log.ts'
 import type { LocalNode } from '../../server/local-node.ts'
+import type { Io } from '../command.ts'
 import { onEndingSignal } from '../signals.ts'
+import { eraseCopies } from './remains.ts'
 
 export function markIn(directory: string): string {
   return resolve(directory, RETIRED_PREFIX + encodeURIComponent(hostname()))
@@ -43,19 +45,27 @@ export function markWhenLeft(node: LocalNode, log: Log): void {
  * If a marker file says that this host's node has left its cluster, waits for a signal and returns
  * true. `data` is the value of `--data`.
  */
-export async function idleIfLeft(data: string | null, log: Log): Promise<boolean> {
+export async function idleIfLeft(data: string | null, env: Io['env'], log: Log): Promise<boolean> {
   const directories = data === null ? await listSlots(nodeDisk, dataRoot()) : [{ path: data }]
   const mark = directories
     .map(({ path }) => markIn(path))
     .find((one) => nodeDisk.stat(one) !== null)
   if (mark === undefined) return false
-  // The node may have been killed before it had erased its secret.
-  if (!(await isLocked(nodeDisk, dirname(mark)))) eraseSecrets(dirname(mark))
+  await finishErasure(dirname(mark), env).catch(({ message }: Error) =>
+    log('warn', 'file.not-written', { name: 'the erasure of the secret', reason: message }),
+  )
   await idle(log, {
     detail: 'this node has left its cluster',
     advice: advice`to join again as a new member, remove ${mark} and restart. A service has erased its topic, and instead needs an invitation: ${locally('service install --topic-file FILE')}`,
   })
   return true
+}
+
+/** The node may have been killed before it had erased its secret. */
+async function finishErasure(directory: string, env: Io['env']): Promise<void> {
+  if (await isLocked(nodeDisk, directory)) return
+  await eraseCopies(env, directory)
+  eraseSecrets(directory)
 }
 
 /**

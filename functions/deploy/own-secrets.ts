@@ -29,6 +29,8 @@ interface Published {
   readonly bytes: () => Uint8Array
   /** Whether a line of .assetsignore asks for it by name. */
   readonly isRequested: boolean
+  /** Whether a pattern asks for it. That suffices for a token, because a bundle's name changes. */
+  readonly isMatched?: boolean
   /** Whether any visitor can get it. A server's own files may have the keys that it needs. */
   readonly isServed: boolean
   /** Whether the file may hold a token of this role. */
@@ -81,7 +83,9 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     return false
   }
   const roleIn = ({ text }: Content): string | undefined =>
-    tokens.find(([, token]) => text.includes(token))?.[0]
+    earlier.some((one) => text.includes(one))
+      ? 'admin'
+      : tokens.find(([, token]) => text.includes(token))?.[0]
   const tokenIn = (content: Content): string | undefined => {
     const role = roleIn(content)
     if (role !== undefined) return `the ${role} token`
@@ -89,13 +93,13 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
   }
   const warnings: string[] = []
   const left = new Set<string>()
-  for (const { key, path, bytes, isRequested, isServed, mayHold } of files) {
+  for (const { key, path, bytes, isRequested, isMatched, isServed, mayHold } of files) {
     const contents = contentsOf(Buffer.from(bytes()), path)
     const found = await ownSecretIn(contents)
     const isLookalike = (): boolean =>
       contents.some((one) => secretIn(one)?.certainty === 'unlikely')
     const hasS3Keys = isServed && (await hasDerivedSecret(contents))
-    const token = isServed ? contents.map(tokenIn).find(Boolean) : undefined
+    const token = isServed && !isMatched ? contents.map(tokenIn).find(Boolean) : undefined
     const what = hasS3Keys ? 'S3 keys' : found && isLookalike() ? found : undefined
     const reason = what === undefined ? token : `${what} of this cluster`
     if (reason !== undefined && !isRequested) {
@@ -152,6 +156,7 @@ function assetsOf({ assetFiles, config }: Plan): Published[] {
       path: relative('', join(directory, key)),
       bytes: () => blobs.get(hash)?.bytes() ?? new Uint8Array(0),
       isRequested,
+      isMatched: list.asksFor(key.slice(1), { what: 'a token', certainty: 'possible' }),
       isServed: true,
       mayHold: (role) => role !== 'admin',
     }

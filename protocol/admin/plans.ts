@@ -57,7 +57,7 @@ const PLANS: { readonly [Name in PlannedName]: Planner<Name> } = {
     const grace = typeof graceMs === 'number' ? durationText(graceMs) : 'the grace period'
     return lost(
       'credentials',
-      `This renews the secret of the cluster for good. Its old tokens end ${revoke && !graceMs ? 'at once' : `after ${grace}`}, and new machines then need an invitation.`,
+      `This renews the secret of the cluster for good. Its old tokens end ${revoke && !graceMs ? 'at once' : `after ${grace}`}, and new machines then need an invitation. Administrators get new S3 keys at once.`,
     )
   },
   async 'users.revoke'(node, { name, read, write }) {
@@ -192,7 +192,7 @@ function credentialLosses(
   const end = graceMs ? `after ${durationText(graceMs)}` : 'at once'
   return lost(
     'credentials',
-    `This revokes the secret of the cluster. The read, write and admin tokens end ${end}, with the links that were made from them. Open invitations end, and the topic alone admits nothing. Apps, commands beside a member, and the tokens and S3 keys of named users keep working.`,
+    `This revokes the secret of the cluster. The read, write and admin tokens end ${end}, with the links that were made from them. Open invitations end, and the topic alone admits nothing. Apps, commands beside a member, and named users keep working, but administrators get new S3 keys.`,
   )
 }
 

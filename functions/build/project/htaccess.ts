@@ -34,6 +34,7 @@ const MECHANISMS: readonly { readonly denial: RegExp; grants(has: Has): boolean 
     grants: (has) => has(/^Require\s+all\s+granted/i) || (has(ALLOW) && has(/^Satisfy\s+any/i)),
   },
 ]
+const OF_VISITOR = /REMOTE_|COOKIE|Authorization/i
 const NOTHING = /(?!)/
 
 type Has = (directive: RegExp) => boolean
@@ -90,11 +91,16 @@ function conditionOf(subject: string, pattern: string): (path: string) => boolea
   if (/^!?-[dfl]$/.test(pattern)) return () => /^(-f|!-[dl])$/.test(pattern)
   const matches = matcherOf(pattern)
   if (/^%\{(REQUEST_URI|(REQUEST|SCRIPT)_FILENAME)\}$/.test(subject)) return matches
-  if (subject === '%{THE_REQUEST}') return (path) => matches(`GET ${path} HTTP/1.1`)
-  // An expression is not read. A rule for all but a few addresses, users or cookies keeps the
-  // public out.
-  return () =>
-    subject === 'expr' || (pattern[0] === '!' && /REMOTE_|COOKIE|Authorization/i.test(subject))
+  if (subject === '%{THE_REQUEST}')
+    return (path) => addressesOf(path).every((one) => matches(`GET ${one} HTTP/1.1`))
+  // A rule for all but a few addresses, users or cookies keeps the public out.
+  if (subject === 'expr') return () => /(^|\s|!)-R\s/.test(pattern) || OF_VISITOR.test(pattern)
+  return () => pattern[0] === '!' && OF_VISITOR.test(subject)
+}
+
+/** A page stays public if only the address with its extension is refused. */
+function addressesOf(path: string): string[] {
+  return [path, path.replace(/((?<=\/)index)?\.html?$/, '')]
 }
 
 /** A pattern that JavaScript cannot read matches all. */

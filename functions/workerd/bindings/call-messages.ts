@@ -36,9 +36,6 @@ export const OPTIONS_AT = {
 
 export type Method = keyof typeof OPTIONS_AT
 
-/** A call waits this long for an earlier watch, whose request may have been cancelled. */
-export const WATCH_DELAY_MS_MAX = 2000
-
 export type ToHost = { readonly id: string } & (
   | {
       readonly type: 'call' | 'iterate'

@@ -10,16 +10,14 @@ import { readStreamBytes } from '../../../base/text/read.ts'
 import type { Client, Held, Office } from '../../../client/client.ts'
 import { onAbort } from '../../../client/signals.ts'
 import { withGrantAdvice } from '../../bindings/refusals.ts'
-import {
-  type FromHost,
-  lineOf,
-  messageIn,
-  OPTIONS_AT,
-  type ToHost,
-  WATCH_DELAY_MS_MAX,
-} from './call-messages.ts'
+import { type FromHost, lineOf, messageIn, OPTIONS_AT, type ToHost } from './call-messages.ts'
 
 const CALL_BYTES_MAX = 64 * 1024 * 1024
+/**
+ * How often a call looks for an earlier watch, whose request may have been cancelled. A count,
+ * unlike a time, also gives a stalled host enough turns to read that request.
+ */
+const WATCH_POLLS_MAX = 30
 /**
  * In these methods the argument before the options is the *work*: the function's callback, which
  * runs under the lock.
@@ -44,8 +42,8 @@ export class ClientCalls {
       this.#open.get(message.id)?.hear(message)
       return void outgoing.end()
     }
-    const endMs = performance.now() + WATCH_DELAY_MS_MAX
-    while (message.after?.some((id) => !this.#open.has(id)) && performance.now() < endMs)
+    const isOvertaken = (id: string): boolean => !this.#open.has(id)
+    for (let count = 0; count < WATCH_POLLS_MAX && message.after?.some(isOvertaken); count++)
       await sleep(1)
     if (incoming.socket.destroyed) return
     const call = new OpenCall(outgoing)

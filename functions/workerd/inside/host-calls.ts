@@ -8,7 +8,6 @@ import {
   messageIn,
   OPTIONS_AT,
   type ToHost,
-  WATCH_DELAY_MS_MAX,
 } from '../bindings/call-messages.ts'
 import { requireSmall } from './call-size.ts'
 
@@ -23,6 +22,7 @@ const THROWN_CHARS_MAX = 4096
  * to the host instead of awaiting them, because a promise of another request may never settle.
  */
 const opening = new Map<string, number>()
+const OPENING_MS_MAX = 1000
 
 export interface Host {
   readonly fetch: typeof fetch
@@ -72,13 +72,21 @@ export function watch(host: Host, args: unknown[]): AsyncGenerator<unknown> {
   const id = crypto.randomUUID()
   const messages = exchange(host, { type: 'iterate', id, method: 'watch', args })
   const begun = messages.next()
-  opening.set(id, Date.now())
+  opening.set(id, performance.now())
   const forget = (): boolean => opening.delete(id)
   begun.then(forget, forget)
-  return (async function* () {
-    await begun
-    yield* itemsOf(messages)
+  const events = (async function* () {
+    try {
+      yield
+      await begun
+      yield* itemsOf(messages)
+    } finally {
+      await messages.return(undefined)
+    }
   })()
+  // This enters the `try`, so that a `return` before the first iteration ends the watch too.
+  void events.next()
+  return events
 }
 
 async function* itemsOf(messages: AsyncIterable<FromHost>): AsyncGenerator<unknown> {
@@ -102,7 +110,8 @@ async function* exchange(
   }
   requireSmall(request.method, request.args)
   const abort = (): void => tell(host, { type: 'abort', id: request.id })
-  for (const [id, atMs] of opening) if (Date.now() - atMs > WATCH_DELAY_MS_MAX) opening.delete(id)
+  for (const [id, atMs] of opening)
+    if (performance.now() - atMs > OPENING_MS_MAX) opening.delete(id)
   const response = await send(host, { ...request, after: [...opening.keys()] })
   if (!response.ok) throw new Error(await response.text())
   // The host has only now registered the call, so it would have ignored an abort that was sent

@@ -81,7 +81,7 @@ const PROCEDURES: Record<string, (cluster: FurnishedCluster) => Promise<unknown>
     )
     assert.is(await statusOf(ofAdmin, '/files'), 403)
     assert.is(await statusOf(await cluster.keysOf('boss', 'files'), '/files'), 200)
-    assert.match(stderr, 'which stay valid: alice.')
+    assert.match(stderr, /administrators end too: boss\..*which stay valid: alice\./s)
     const printed = await first.raft('token', 'rotate', '--revoke', '--replace-keys')
     assert.is(await statusOf(keys, '/files'), 403)
     cluster.token = /of alice: (\S+)/.exec(printed)?.[1] as string

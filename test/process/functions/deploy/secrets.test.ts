@@ -158,7 +158,7 @@ test("the cluster's own tokens are found within other text", async () => {
     return `${code === 0 ? 'accepted' : 'refused'} ${stderr}`
   }
   const [user] = USER_TOKEN.exec(`${outputs.get('user token ada --yes')}`) ?? []
-  const asked = { '.assetsignore': '!a.js' }
+  const asked = { '.assetsignore': '!a*.js' }
   const left = /^accepted.*left out, unless .* !NAME: \S*a\.(js|md) \(/s
   for (const token of [admin, read, user]) {
     assert.match(await deploy({ 'a.js': `use("${token}")` }), left)
@@ -167,6 +167,8 @@ test("the cluster's own tokens are found within other text", async () => {
   assert.match(await deploy({ 'a.js': `use("${admin}")`, ...asked }), /^refused.*the admin token/)
   const published = await deploy({ 'a.js': `use("${read}")`, ...asked })
   assert.match(published, /^accepted.*a\.js is deployed with the read token/)
+  await app.raft('token', 'rotate')
+  assert.match(await deploy({ 'a.js': `use("${admin}")` }), left)
 })
 
 test.run()

@@ -264,6 +264,8 @@ test('a file that Apache denies is left out and listed, and a line brings it in'
     [rule('RewriteCond %{THE_REQUEST} !\\ HTTP/1\\.1$', 'RewriteRule ^ - [F]'), null],
     [rule(`RewriteCond expr "! -R '10.0.0.0/8'"`, 'RewriteRule notes - [F]'), 'privé/notes.txt'],
     [{ 'privé/.htaccess': deny, '.assetsignore': '.*' }, 'privé/notes.txt'],
+    [rule('RewriteCond %{THE_REQUEST} \\.html', 'RewriteRule .* - [R=404]'), null],
+    [rule(`RewriteCond expr "%{HTTP_USER_AGENT} =~ /bot/"`, 'RewriteRule .* - [F]'), null],
     [rule('RewriteCond %{HTTP_USER_AGENT} robot', 'RewriteRule .* - [F]'), null],
     [rule('RewriteCond %{HTTP_REFERER} !^https://a', 'RewriteRule txt$ - [F]'), null],
     [rule('RewriteCond %{REQUEST_FILENAME} !-f', 'RewriteRule . - [F]'), null],

@@ -78,7 +78,12 @@ async function checkServed(
     contentsOf(node, names).catch((error) => {
       failure = `${error}`
     })
-  assert.equal(await eventually(() => `all objects: ${failure}`, read), contents)
+  // Each of these buckets has the object `by-acl`, of which the recorded list does not tell.
+  const buckets = (contents as { buckets: { name: string }[] }).buckets.map((one) =>
+    names.includes(one.name) ? { ...one, hasPublicAcls: true } : one,
+  )
+  const expected = { ...contents, buckets }
+  assert.equal(await eventually(() => `all objects: ${failure}`, read), expected)
   assert.is(await app.until('setting/SECRET'), SECRET)
   assert.is(await app.until('object-row/large?0'), 1)
   for (const name of names) {

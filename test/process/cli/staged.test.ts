@@ -51,7 +51,7 @@ step('doctor and top on a member', async () => {
   }
   assert.is(
     [...new Set(checks.map(({ name }) => name))].join(' '),
-    'runtime udp multicast disk fsync proxy node access nat links timeouts clocks topic founders cluster',
+    'runtime udp multicast disk fsync node access nat links timeouts clocks topic founders cluster',
   )
   const { stdout } = await scene.run('n2', 'top --limit 2 --interval 100ms')
   assert.is(stdout.match(/^\d+ writes\/s, \d+ reads\/s/gm)?.length, 2, stdout)

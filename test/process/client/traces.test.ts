@@ -16,7 +16,13 @@ let blank: LocalNode
 
 async function start(name: string, expect: number): Promise<LocalNode> {
   const topic = (await raft(['topic'])).stdout.trim()
-  const alone = { dht: 'off', lan: false, local: false, listen: '127.0.0.1:0' } as const
+  const alone = {
+    dht: 'off',
+    lan: false,
+    local: false,
+    listen: '127.0.0.1:0',
+    access: 'open',
+  } as const
   return createNode({ topic, name, expect, data: temporaryDirectory(), ...alone }, { log: false })
 }
 

@@ -12,7 +12,7 @@ import type { Finding } from '../../../diagnosis/diagnosis.ts'
 import type { FindingKind } from '../../../diagnosis/kinds.ts'
 import { Operator, printed } from '../../stage/operator.ts'
 import { canMount, removeAll, smallDisk } from '../../support/process/disk-cluster.ts'
-import { putUntilAcknowledged, type Running } from '../../support/process/harness.ts'
+import { eventually, http, type Running } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 
 const NAMES = ['attic', 'cellar', 'shed']
@@ -135,8 +135,11 @@ const ROWS: Record<string, (site: Site) => Promise<unknown>> = {
     await site.run('! cat /dev/zero > shed/other')
     // The log has room in its segments, and meets the full disk when it needs the next one.
     const url = `${(await site.until(HERE, () => true)).members.find(({ name }) => name === 'attic')?.url}`
+    const headers = { authorization: `Bearer ${await site.run('raft-p2p token')}` }
+    const request = { method: 'PUT', headers, body: 'x'.repeat(300_000) }
+    const put = () => http(url.replace(/^ws/, 'http'), '/v1/kv/big', request)
     for (let count = 0; count < 150; count++)
-      await putUntilAcknowledged(url.replace(/^ws/, 'http'), 'big', 'x'.repeat(300_000))
+      await eventually('a write', async () => (await put()).status === 200)
     await site.run('raft-p2p del big')
     assert.match(await site.follow('disk-full'), /100% .*\/shed$/m)
     await site.run('rm shed/other')

@@ -12,15 +12,17 @@ import {
   Running,
   raft,
   startCluster,
+  temporaryDirectory,
 } from '../../support/process/harness.ts'
 
 const test = suite('examples')
 test.after(cleanUp)
 
+const env = { RAFT_P2P_DATA_ROOT: temporaryDirectory() }
 let url = ''
 
 test.before(async () => {
-  const [node] = startCluster(1, { args: ['--expect', '1'] })
+  const [node] = startCluster(1, { args: ['--expect', '1'], env })
   if (node === undefined) throw new Error('no node')
   await agreed([node])
   url = await node.url()
@@ -39,7 +41,7 @@ function start(name: string): Running {
   return new Running({
     command: [process.execPath, ...command],
     cwd: ROOT,
-    env: { RAFT_P2P_CONNECT: url, TSX_TSCONFIG_PATH: join(folder, 'tsconfig.json') },
+    env: { ...env, RAFT_P2P_CONNECT: url, TSX_TSCONFIG_PATH: join(folder, 'tsconfig.json') },
   })
 }
 

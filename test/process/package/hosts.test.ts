@@ -16,6 +16,7 @@ import {
   eventually,
   LIBRARY,
   NodeProcess,
+  OPEN_ACCESS,
   putUntilAcknowledged,
   Running,
   raft,
@@ -60,7 +61,7 @@ testIf(hasBusyBox, 'BusyBox is not installed here')(
         '1',
         ...flags,
       ]
-      const running = new Running({ command, env: { UV_THREADPOOL_SIZE } })
+      const running = new Running({ command, env: { ...OPEN_ACCESS, UV_THREADPOOL_SIZE } })
       // The pool starts with its first job, at the latest the first fsync.
       const { url } = await running.waitForEvent('node.listening')
       await putUntilAcknowledged(`${url}`.replace('ws', 'http'), 'key', 'value')

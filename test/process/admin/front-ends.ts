@@ -39,7 +39,11 @@ const steady = (value: unknown) =>
   JSON.stringify(value, (key, one) => (FLEETING.test(key) ? typeof one : one), 1)
 
 /** With `cli` the nodes are of that release. */
-export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
+export function compareFrontEnds(
+  roles: readonly Role[],
+  cli?: string,
+  leftOut: readonly PublicName[] = [],
+): void {
   const test = suite('front ends')
   const tokens = {} as Record<Role, string>
   const clients = {} as Record<Role, Client>
@@ -146,7 +150,7 @@ export function compareFrontEnds(roles: readonly Role[], cli?: string): void {
     }
   }
 
-  for (const name of PUBLIC_NAMES) {
+  for (const name of PUBLIC_NAMES.filter((one) => !leftOut.includes(one))) {
     test(name, async () => {
       const { loses, isOnlyTried } = CASES[name]
       if (ADMIN_TABLE[name].hasPlan) assert.ok(loses, 'the case must name its losses')

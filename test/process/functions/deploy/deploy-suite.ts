@@ -186,7 +186,7 @@ deploys("a KV binding answers as Cloudflare's, and its keys expire", async () =>
   ]
   const config = { name: 'cases', main: 'index.js', kv_namespaces }
   await run(['deploy', ...first, projectOf({ 'wrangler.json': config, 'index.js': KV_WORKER })])
-  const answers: string[] = JSON.parse((await ask(ports[0], 'localhost/fn/cases/')).slice(4))
+  const answers: string[] = JSON.parse((await ask(ports[0], '127.0.0.1/fn/cases/')).slice(4))
   for (const [at, [code, answer]] of KV_CASES.entries()) assert.is(answers[at], answer, code)
   for (const key of ['kv/a/c/é', 'kv/a.info/c/é']) {
     assert.is(Math.round(((await db.ttl(key)) ?? 0) / 600_000), 6, key)
@@ -244,7 +244,7 @@ deploys('--engine moves a function to the other engine, and a rollback moves it 
   ]
   for (const [wanted, ...args] of steps) {
     assert.match(await run(['deploy', 'moved', ...args]), /^0: /)
-    assert.is(await ask(ports[0], 'localhost/fn/moved/'), `200 on ${wanted}`)
+    assert.is(await ask(ports[0], '127.0.0.1/fn/moved/'), `200 on ${wanted}`)
   }
 })
 

@@ -7,7 +7,7 @@ export const PROXY: Entry = {
   usage: 'proxy',
   help: "serve the cluster's S3, apps, APIs and dashboard on 127.0.0.1, from any network",
   notes: [
-    'It needs the topic or a roaming token. Its callers need their own S3 keys or tokens.',
+    'It needs a roaming token, or the topic of a cluster of `join`. Its callers need their own S3 keys or tokens.',
     'As a PORT, 0 takes a free port, and `none` leaves the service out.',
   ],
   flags: {

@@ -30,7 +30,7 @@ interface Published {
   /** Whether a line of .assetsignore asks for it by name. */
   readonly isRequested: boolean
   /** Whether a pattern asks for it. That suffices for a token, because a bundle's name changes. */
-  readonly isMatched?: boolean
+  readonly isMatched?: () => boolean
   /** Whether any visitor can get it. A server's own files may have the keys that it needs. */
   readonly isServed: boolean
   /** Whether the file may hold a token of this role. */
@@ -99,7 +99,8 @@ export async function withoutOwnSecrets(access: Access, plan: Plan, code: Code):
     const isLookalike = (): boolean =>
       contents.some((one) => secretIn(one)?.certainty === 'unlikely')
     const hasS3Keys = isServed && (await hasDerivedSecret(contents))
-    const token = isServed && !isMatched ? contents.map(tokenIn).find(Boolean) : undefined
+    const anyToken = isServed ? contents.map(tokenIn).find(Boolean) : undefined
+    const token = anyToken === undefined || isMatched?.() ? undefined : anyToken
     const what = hasS3Keys ? 'S3 keys' : found && isLookalike() ? found : undefined
     const reason = what === undefined ? token : `${what} of this cluster`
     if (reason !== undefined && !isRequested) {
@@ -156,7 +157,7 @@ function assetsOf({ assetFiles, config }: Plan): Published[] {
       path: relative('', join(directory, key)),
       bytes: () => blobs.get(hash)?.bytes() ?? new Uint8Array(0),
       isRequested,
-      isMatched: list.asksFor(key.slice(1), { what: 'a token', certainty: 'possible' }),
+      isMatched: () => list.singlesOut(key.slice(1)),
       isServed: true,
       mayHold: (role) => role !== 'admin',
     }

@@ -10,6 +10,8 @@ import { type Touch, WRANGLER_NAMES } from './wrangler-file.ts'
 export const IGNORE_FILE = '.assetsignore'
 const PROJECT_FILES = ['package.json', ...WRANGLER_NAMES]
 const ANY_NAME = /[!/](\*+|\*\.\*)\/?\s*$/
+/** Such a line says at most which type of file it means, as `!*.js` does. */
+const ANY_STEM = /[!/][*?]+(\.[^/]*)?\/?\s*$/
 
 /** These characters appear where a file in the code page of cmd.exe is read as Windows-1252. */
 const MISREAD = /[\u00a1-\u00bf\u0152-\u02dc\u2010-\u2122\ufffd]/g
@@ -51,6 +53,13 @@ export class IgnoreList {
     return this.#named.some((one) =>
       one.includes('/') ? path === join('/', one) : basename(path) === one,
     )
+  }
+
+  /** Whether a `!` line has a part of this file's own name, as `!index-*.js` does. */
+  singlesOut(name: string): boolean {
+    const lines = this.#lines.map(({ raw }) => raw)
+    const asking = ignore().add(lines.filter((one) => one[0] === '!' && !ANY_STEM.test(one)))
+    return this.names(name) || asking.test(name.normalize()).unignored
   }
 
   /** Whether a `!` line asks for a file although it may hold this secret. */

@@ -164,6 +164,7 @@ test("the cluster's own tokens are found within other text", async () => {
     assert.match(await deploy({ 'a.js': `use("${token}")` }), left)
     assert.match(await deploy({ 'a.md': `Try ${token}.` }), left)
   }
+  assert.match(await deploy({ 'a.js': `use("${read}")`, '.assetsignore': '*\n!*.js' }), left)
   assert.match(await deploy({ 'a.js': `use("${admin}")`, ...asked }), /^refused.*the admin token/)
   const published = await deploy({ 'a.js': `use("${read}")`, ...asked })
   assert.match(published, /^accepted.*a\.js is deployed with the read token/)

@@ -4,7 +4,7 @@
  */
 import { delimiter, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HEAD_BYTES_MAX } from './http-server.ts'
+import { HEAD_BYTES_MAX } from '../hosting/http/http-server.ts'
 
 /**
  * The variables that name files of trusted certificate authorities. The runtime reads those files

@@ -1,6 +1,7 @@
 /**
  * The parts of a node beyond consensus and the client port, such as files, functions and backups.
- * local-node.ts builds each and adds it here. `Features` then calls the hooks that it has.
+ * server/node-features.ts builds each and adds it here. `Features` then calls the hooks that it
+ * has.
  */
 import type { CertificatePair } from './gateway/certificate.ts'
 import type { Alarms } from './runtime/monitors/alarms.ts'

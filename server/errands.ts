@@ -8,7 +8,7 @@ import { failureOf } from '../base/command-error.ts'
 import { Semaphore } from '../base/semaphore.ts'
 import type { Client } from '../client/client.ts'
 import { isTransient } from '../client/retry.ts'
-import type { Access } from '../functions/serving/access.ts'
+import type { Access } from '../hosting/access.ts'
 import type { ERRAND_OPERATIONS } from '../protocol/admin/errands.ts'
 import type { Handlers } from '../protocol/admin/row.ts'
 import { ERROR_CODES, errorBody } from '../protocol/protocol.ts'
@@ -28,7 +28,7 @@ export function errandOperations(
   const onApp = <T>(name: string, work: (access: Access) => Promise<T>): Promise<T> =>
     asClient(async (client) => {
       const { checkName } = await import('../functions/build/names.ts')
-      const { accessOf } = await import('../functions/serving/access.ts')
+      const { accessOf } = await import('../hosting/access.ts')
       checkName(name)
       return work(await accessOf(client))
     })

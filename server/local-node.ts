@@ -1,46 +1,25 @@
 /**
- * The composition root: builds the parts of one node, starts and stops them in order. `join` and
- * programs that embed a node (node.ts) start it here. It must never hold logic of its own beyond
- * the order of things.
+ * The composition root: builds the parts of one node, starts and stops them in order. It must never
+ * hold logic of its own beyond the order of things.
  */
 
 import { randomBytes } from 'node:crypto'
 import { EventEmitter } from 'node:events'
 import { hostname } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { NodeBackups } from '../backup/in-node/node-backups.ts'
-import { keysFingerprint } from '../backup/user-keys.ts'
 import type { MachineMemory } from '../base/machine-memory.ts'
-import {
-  advice,
-  keepAdvice,
-  messageIn,
-  onCluster,
-  plain,
-  plainFields,
-  type Text,
-} from '../base/pure/advice.ts'
+import { plain, plainFields, type Text } from '../base/pure/advice.ts'
 import type { CallOptions, Client } from '../client/client.ts'
-import { askFiles } from '../client/file-requests.ts'
 import { discoveryOptions } from '../client/locate/discovery-options.ts'
-import {
-  type DataDirectory,
-  dataRoot,
-  markLeft,
-  openProgramFolders,
-  removeEndpoint,
-  takeDirectory,
-} from '../directory/directory.ts'
+import { type DataDirectory, markLeft, removeEndpoint } from '../directory/directory.ts'
 import { LAUNCH_FILE } from '../directory/file-names.ts'
 import { FreeSpace } from '../directory/free-space.ts'
 import { type StoredLaunch, writeLaunch } from '../directory/launch-file.ts'
 import { nodeDisk } from '../directory/node-disk.ts'
-import { StorageError } from '../directory/storage-error.ts'
-import { openStretchCache } from '../directory/topic-cache.ts'
 import { reachableUrls } from '../discovery/addresses.ts'
 import { discover, type NetworkDiscovery } from '../discovery/all.ts'
 import { routerOf, UNKNOWN_NAT } from '../discovery/nat.ts'
-import { NodeFunctions } from '../functions/in-node/node-functions.ts'
+import type { NodeFunctions } from '../functions/in-node/node-functions.ts'
 import { Features } from '../node/features.ts'
 import { clientTokens, epochOfClient } from '../node/gateway/access/client-tokens.ts'
 import { Certificate } from '../node/gateway/certificate.ts'
@@ -48,7 +27,7 @@ import { Gateway } from '../node/gateway/gateway.ts'
 import type { User } from '../node/gateway/requests/users/user-service.ts'
 import { withRemedy } from '../node/local/damage-remedy.ts'
 import { checkInvite, claimTopic } from '../node/local/directory-checks.ts'
-import { clearAfterLeaving, eraseSecrets } from '../node/local/erase-secrets.ts'
+import { eraseSecrets } from '../node/local/erase-secrets.ts'
 import { foundingOptions, gatewayLimits, mayPunch } from '../node/local/from-options.ts'
 import { guardedEvents, guardedStorage, guardWith } from '../node/local/guard.ts'
 import { handOver } from '../node/local/hand-over.ts'
@@ -58,16 +37,12 @@ import { leaveEndpoint } from '../node/local/local-endpoint.ts'
 import { NodeAccess, revokedLinksOf } from '../node/local/node-access.ts'
 import { checkStoredData, memoryGauge } from '../node/local/node-memory.ts'
 import { NodeNetwork } from '../node/local/node-network.ts'
-import { NodePurge } from '../node/local/node-purge.ts'
-import { NodeRestored } from '../node/local/node-restored.ts'
-import { noteOperations } from '../node/local/note-admin.ts'
 import { Sightings } from '../node/local/sightings.ts'
 import { StartError } from '../node/local/start-error.ts'
-import { findTraces, type MakeTraces } from '../node/metrics/find-traces.ts'
+import type { MakeTraces } from '../node/metrics/find-traces.ts'
 import { Meter } from '../node/metrics/meter.ts'
 import { RecentLoad } from '../node/metrics/recent-load.ts'
 import { reportMetrics } from '../node/metrics/report.ts'
-import { previewRefusal } from '../node/preview/directory.ts'
 import { type ConfigurationRecord, type Member, peerIdOf } from '../node/raft/types.ts'
 import { REMOVED } from '../node/runtime/admission.ts'
 import { type Clock, latenessMs, startClock, wakeIn } from '../node/runtime/clock.ts'
@@ -85,26 +60,18 @@ import { MemberPosts } from '../node/transport/member-posts.ts'
 import { MemberStreams, type StreamHandler } from '../node/transport/member-streams.ts'
 import { createTransport } from '../node/transport/web-socket-transport.ts'
 import { clusterViewOf } from '../objects/in-node/node-host.ts'
-import { NodeObjects } from '../objects/in-node/node-objects.ts'
 import { withStateDownloads } from '../objects/in-node/state-download.ts'
-import { LIMITS, type NodeOptions, overruledFlags, UsageError } from '../options/config.ts'
-import { refuseGuessable } from '../options/guessable.ts'
+import { LIMITS, type NodeOptions } from '../options/config.ts'
 import { newKeyPair } from '../options/key-pair.ts'
 import type { Log } from '../options/log.ts'
-import { limitsFor, transfersMaxOf } from '../options/memory.ts'
+import { limitsFor } from '../options/memory.ts'
 import { parseNetworkUser } from '../options/network-users.ts'
-import { sharedFlags } from '../options/shared-flags.ts'
-import { type DerivedTopic, deriveTopic, parseTopic } from '../options/topic.ts'
+import { type DerivedTopic, parseTopic } from '../options/topic.ts'
 import { runtimeName, VERSION } from '../options/version.ts'
-import { NodeAlerts } from './alerts/node-alerts.ts'
 import { lazyDelegate } from './delegate.ts'
-import { AppConnections } from './domains/app-connections.ts'
-import { NodeDomains } from './domains/node-domains.ts'
-import { errandOperations } from './errands.ts'
-import { nodeOperations, runFeatureOperation } from './node-admin.ts'
-import { NodeProxies } from './proxy/node-proxies.ts'
-import type { VolumeVisitors } from './proxy/volume-visitors.ts'
-import { NodeVolumes } from './volumes.ts'
+import { runFeatureOperation } from './node-admin.ts'
+import { addFeatures } from './node-features.ts'
+import { warnOfOverruled } from './overruled.ts'
 
 /** The events that a node emits to the program that embeds it. */
 export interface NodeEvents {
@@ -120,84 +87,6 @@ export interface NodeEvents {
    * setting has changed.
    */
   members: [readonly MemberStatus[]]
-}
-
-/** Starts a node. It runs the key-value store when `machine` is null. */
-export async function startNode(
-  options: NodeOptions,
-  {
-    log,
-    machine,
-    folders = [],
-    whyStarting,
-    launchIn = () => ({ launch: { by: 'program' } }),
-  }: {
-    readonly log: Log
-    readonly machine: StateMachine | null
-    readonly folders?: readonly string[]
-    readonly whyStarting?: () => string | null
-    /**
-     * Returns how the node is being run. It is called once, with the data directory that the node
-     * has taken.
-     */
-    readonly launchIn?: (directory: string) => StoredLaunch
-  },
-): Promise<LocalNode> {
-  const { s3, https, zone, capacity, objectsDir } = options
-  for (const [flag, value] of Object.entries({
-    s3: s3 || null,
-    https: https || null,
-    'dns-hook': options.dnsHook,
-    zone,
-    capacity,
-    'objects-dir': objectsDir,
-  })) {
-    if (value !== null && machine !== null)
-      throw new UsageError(
-        `--${flag} needs the key-value store, but this node runs another state machine`,
-      )
-  }
-  if (parseTopic(options.topic).isPhrase) refuseGuessable(options)
-  const cache = openStretchCache(nodeDisk, dataRoot())
-  const derived = await deriveTopic(options.topic, { cache })
-  const makeTraces = await findTraces((reason) => log('warn', 'traces.off', { reason }))
-  const directory = await takeDirectory(
-    nodeDisk,
-    options.data === null
-      ? { dataRoot: dataRoot(), discoveryKey: derived.discoveryKey.toHex() }
-      : { data: options.data },
-    async (path) => {
-      const refusal = await previewRefusal(nodeDisk, path)
-      if (refusal !== null) throw new StartError('preview-data', refusal)
-    },
-  )
-  try {
-    clearAfterLeaving(directory)
-    openProgramFolders(nodeDisk, directory.path, folders)
-    const node = new LocalNode({
-      options,
-      derived,
-      directory,
-      log,
-      machine,
-      makeTraces,
-      whyStarting,
-      launch: launchIn(directory.path),
-    })
-    await node.start()
-    return node
-  } catch (error) {
-    if (error instanceof StorageError || error instanceof StartError) {
-      const message = withRemedy(
-        { code: error.code, message: messageIn(error) },
-        nodeDisk,
-        directory.path,
-      )
-      keepAdvice(error, { message }).message = plain(message)
-    }
-    await directory.lock.release()
-    throw error
-  }
 }
 
 interface NodeDependencies {
@@ -334,24 +223,24 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       term: this.#runtime.term,
     }))
     this.#certificate = Certificate.of(options)
-    const toVolume: VolumeVisitors['serve'] = (...given) => proxies.visitors.serve(...given)
-    const store = machine === null ? this.#addStoreFeatures(toVolume) : null
+    const { store, volumes, proxies } = addFeatures(this.#features, {
+      node: this,
+      options,
+      derived,
+      log,
+      runtime: this.#runtime,
+      access: this.#access,
+      certificate: this.#certificate,
+      posts: this.#posts,
+      meter: this.#meter,
+      identity: this.#identity,
+      isKeyValue: machine === null,
+      memoryBytes: this.#memory().bytes,
+      view: () => clusterViewOf(this.#runtime, this.#identity.record, this.#transport.links),
+      tokens: () => this.#tokens(),
+      gateway: () => this.#gateway,
+    })
     this.#functions = store?.functions ?? null
-    this.#addCommonFeatures()
-    const volumes = this.#features.add(new NodeVolumes(this.#runtime))
-    const proxies: NodeProxies = this.#features.add(
-      new NodeProxies({
-        nodeKey: record.publicKey,
-        name: record.name,
-        isReady: () => this.#runtime.readiness().ready,
-        tokens: () => this.#tokens(),
-        node: this,
-        memberIdOf: (key) => this.#configured.find(({ nodeKey }) => nodeKey === key)?.memberId,
-        volumes,
-        listenForApi: () => this.#gateway.listenForProxies(),
-        store,
-      }),
-    )
     this.#gateway = new Gateway({
       service: this.#runtime,
       traces: makeTraces?.(this.#meter, record.name),
@@ -623,103 +512,6 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  #view(): ReturnType<typeof clusterViewOf> {
-    return clusterViewOf(this.#runtime, this.#identity.record, this.#transport.links)
-  }
-
-  /** Adds the features that need the key-value store. */
-  #addStoreFeatures(toVolume: VolumeVisitors['serve']): {
-    objects: NodeObjects
-    functions: NodeFunctions
-    apps: AppConnections
-  } {
-    const features = this.#features
-    const options = this.#options
-    const { directory } = this
-    const common = { runtime: this.#runtime, node: this, log: this.#log }
-    const objects = features.add(
-      new NodeObjects({
-        transfersMax: transfersMaxOf(this.#memory().bytes),
-        ...common,
-        options,
-        directory,
-        posts: this.#posts,
-        topicKey: this.#derived.s3Key,
-        meter: this.#meter.s3,
-        view: () => this.#view(),
-        keysFingerprint: () =>
-          this.client().then((client) => keysFingerprint(client).finally(() => client.close())),
-      }),
-    )
-    const functions = features.add(
-      new NodeFunctions({
-        ...common,
-        topic: this.#derived,
-        directory,
-        openClient: () => this.client(),
-        electionMs: options.electionMs,
-        adminToken: () => this.#tokens().tokens.admin,
-        view: () => this.#view(),
-        listenForS3: (secret) => objects.listenOnLoopback(secret),
-        acceptUser: (socket, user) => this.#gateway.acceptTrusted(socket, user),
-      }),
-    )
-    const crowded = (place: string, origin: string): void => functions.crowded(place, origin)
-    const apps = new AppConnections({
-      node: this,
-      entrance: () => functions.host?.entrance,
-      wakeHost: () => this.wakeHost(),
-      crowded,
-    })
-    features.add(new NodeDomains({ ...common, options, objects, apps, crowded, toVolume }))
-    return { objects, functions, apps }
-  }
-
-  /** Adds the features that work with any state machine. */
-  #addCommonFeatures(): void {
-    const features = this.#features
-    const runtime = this.#runtime
-    const log = this.#log
-    features.add(
-      new NodeBackups({
-        runtime,
-        directory: this.directory,
-        memberId: () => this.#view().self,
-        openClient: () => this.client(),
-        log,
-      }),
-    )
-    features.add(new NodePurge(runtime, () => this.#view().self))
-    features.add(new NodeAlerts({ runtime, node: this, log, directory: this.directory }))
-    features.add(
-      new NodeRestored({
-        runtime,
-        options: this.#options,
-        setLayout: (memberId, settings) =>
-          this.client().then((client) =>
-            askFiles(client, 'setLayout', { members: [`${memberId}`], settings }).finally(() =>
-              client.close(),
-            ),
-          ),
-      }),
-    )
-    features.add({ operations: errandOperations(() => this.client()) })
-    features.add({ operations: noteOperations(runtime) })
-    features.add({
-      operations: nodeOperations({
-        flags: this.#options.explicit,
-        sharedFlags: () => sharedFlags(this.#options, this.url),
-        tokens: () => this.#tokens(),
-        stop: () => this.stop(),
-      }),
-    })
-    features.add(this.#access)
-    features.add({
-      showAlarms: (alarms) =>
-        alarms.show('certificate', this.#certificate?.problemAt(Date.now()) ?? null),
-    })
-  }
-
   #makeRuntime(
     bootId: string,
     { machine, whyStarting }: Pick<NodeDependencies, 'machine' | 'whyStarting'>,
@@ -840,25 +632,6 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     })
   }
 
-  /**
-   * Warns of flags that the cluster's settings override. Returns false while those are unknown,
-   * which is until the first configuration is applied.
-   */
-  #warnOfOverruled(): boolean {
-    const settings = this.#runtime.settings
-    if (settings === null) return false
-    for (const text of overruledFlags(this.#options, settings)) {
-      this.#log('warn', 'config.overruled', plainFields({ text }))
-    }
-    const { members = [] } = this.#runtime.replica?.committed?.configuration ?? {}
-    const own = members.find(({ storageId }) => storageId === this.#identity.record.storageId)
-    if (this.#options.away && own?.isOftenAway === false) {
-      const text = advice`--away is ignored: an operator has ended the mark; set it again with: ${onCluster(`members away ${own.memberId}`)}`
-      this.#log('warn', 'config.overruled', plainFields({ text }))
-    }
-    return true
-  }
-
   #startDiscovery(): void {
     const options = this.#options
     const { record } = this.#identity
@@ -912,7 +685,13 @@ export class LocalNode extends EventEmitter<NodeEvents> {
     let compared = false
     const pace = setInterval(() => {
       if (this.#stopping === null) this.#features.tick()
-      if (!compared) compared = this.#warnOfOverruled()
+      if (!compared)
+        compared = warnOfOverruled(
+          this.#runtime,
+          this.#options,
+          this.#identity.record.storageId,
+          this.#log,
+        )
       const wanted = !this.#runtime.meshed
       if (wanted !== eager) this.#discovery?.eager(wanted)
       eager = wanted

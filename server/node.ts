@@ -93,10 +93,10 @@ export async function createNode(
   }
   const nodeLog = logOf(log, resolved)
   logReading(nodeLog, settled)
-  // local-node.ts needs native addons. Load them before importing it, because a static import would
+  // start-node.ts needs native addons. Load them before importing it, because a static import would
   // fail without saying why if one cannot load.
   await loadNativeCode()
-  const { startNode } = await import('./local-node.ts')
+  const { startNode } = await import('./start-node.ts')
   return startNode(resolved, { log: nodeLog, machine: own, folders })
 }
 

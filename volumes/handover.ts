@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import { CommandError } from '../base/command-error.ts'
 import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
-import { HostLease } from '../functions/workerd/cluster/lease.ts'
+import { HostLease } from '../hosting/lease.ts'
 import type { VolumeStore } from './store.ts'
 import { Term } from './term.ts'
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { onAbort } from '../client/signals.ts'
 import { durationText } from '../diagnosis/finding.ts'
-import type { Gate } from '../functions/serving/gate.ts'
+import type { Gate } from '../hosting/gate.ts'
 import type { VolumeSettings } from '../protocol/volume-records.ts'
 import type { LocalCopy } from './copy/local-copy.ts'
 import { FileSystem } from './fuse/file-system.ts'

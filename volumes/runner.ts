@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
-import { HostLease } from '../functions/workerd/cluster/lease.ts'
+import { HostLease } from '../hosting/lease.ts'
 import { PROBLEM_CHARS_MAX, type RunnerRecord } from '../protocol/volume-records.ts'
 import type { LocalCopy } from './copy/local-copy.ts'
 import type { VolumeStore } from './store.ts'

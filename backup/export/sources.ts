@@ -13,7 +13,7 @@ import {
 } from '../../client/admin/cluster-calls.ts'
 import type { Client } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
-import { earlierTokensOf } from '../../functions/serving/access.ts'
+import { earlierTokensOf } from '../../hosting/access.ts'
 import type { EarlierTokens } from '../../protocol/host-answers.ts'
 import { ID_DIGITS } from '../../protocol/object-names.ts'
 import { PATHS, type Repository, type StoredBackup } from '../repository.ts'

@@ -24,7 +24,6 @@ import {
   withEnv,
 } from '../../functions/deploy/shared-data.ts'
 import { StillRunningError, untilStopped } from '../../functions/deploy/stopping.ts'
-import { type Access, earlierTokensOf } from '../../functions/serving/access.ts'
 import {
   blobsPrefix,
   fileKey,
@@ -52,6 +51,7 @@ import {
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
 import { bucketOf, ownPrefixOf, prepareAccount } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
+import { type Access, earlierTokensOf } from '../../hosting/access.ts'
 import { isDatabaseFile } from '../../node/state/catalog/public.ts'
 import { databaseFileOf } from '../../objects/databases/format.ts'
 import type { ObjectPath } from '../../options/object-paths.ts'

@@ -19,6 +19,14 @@ const LAST_LINES = 100
 const isLine = objectOf({ at: text(32), text: text(LINE_CHARS_MAX) })
 export type LogLine = Checked<typeof isLine>
 
+/** Dates a line. A long one is cut between two characters, and says so within the limit. */
+export function lineOf(text: string): LogLine {
+  const at = new Date().toISOString()
+  if (text.length <= LINE_CHARS_MAX) return { at, text }
+  const mark = `… [cut: the line has ${text.length} characters]`
+  return { at, text: text.slice(0, LINE_CHARS_MAX - mark.length).replace(/\p{Cs}$/u, '') + mark }
+}
+
 /** Returns the lines from the given time on, or the last hundred if no time is given. */
 export function linesSince(lines: readonly LogLine[], sinceMs: number | undefined): LogLine[] {
   return sinceMs === undefined

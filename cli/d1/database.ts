@@ -4,7 +4,6 @@ import { advice, joined, onCluster } from '../../base/pure/advice.ts'
 import { pointBefore } from '../../client/admin/safety-point.ts'
 import { sharingWarnings } from '../../functions/deploy/database-ids.ts'
 import { othersOf, usesOf } from '../../functions/deploy/shared-data.ts'
-import { type Access, accessOf } from '../../functions/serving/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
 import { bucketOf } from '../../functions/workerd/account.ts'
 import { prefixOfStore } from '../../functions/workerd/data-paths.ts'
@@ -13,6 +12,7 @@ import {
   type Database,
   type DatabaseRequest,
 } from '../../functions/workerd/database-requests.ts'
+import { type Access, accessOf } from '../../hosting/access.ts'
 import { pastable } from '../../options/data-flag.ts'
 import {
   CommandError,

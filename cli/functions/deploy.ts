@@ -15,10 +15,10 @@ import { exposureText } from '../../functions/deploy/privacy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
-import type { Access } from '../../functions/serving/access.ts'
 import { needsRoot } from '../../functions/store/page-urls.ts'
 import { isKeptRunning } from '../../functions/store/record.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
+import type { Access } from '../../hosting/access.ts'
 import { pastable } from '../../options/data-flag.ts'
 import {
   EXIT,

@@ -23,10 +23,10 @@ import { type Choices, release } from '../../functions/deploy/release.ts'
 import { rolloutOfCode, type Started } from '../../functions/deploy/server-start.ts'
 import { migrationWarnings } from '../../functions/deploy/unapplied.ts'
 import { FunctionHost } from '../../functions/host/host.ts'
-import { type Access, accessOf } from '../../functions/serving/access.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
 import type { Engine } from '../../functions/store/workerd-bindings.ts'
 import { findWorkerd } from '../../functions/workerd/binary.ts'
+import { type Access, accessOf } from '../../hosting/access.ts'
 import {
   CommandError,
   EXIT,

@@ -12,7 +12,7 @@ import {
 } from '../../functions/host/logs.ts'
 import { lacksLeader } from '../../functions/host/majority.ts'
 import { hostsOf } from '../../functions/host/presence.ts'
-import type { Access } from '../../functions/serving/access.ts'
+import type { Access } from '../../hosting/access.ts'
 import {
   EXIT,
   type Invocation,

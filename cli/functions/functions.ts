@@ -26,7 +26,6 @@ import {
   exposureWarning,
   noVariable,
 } from '../../functions/deploy/variables.ts'
-import { type Access, accessOf } from '../../functions/serving/access.ts'
 import {
   type Exposure,
   type FunctionRecord,
@@ -43,6 +42,7 @@ import {
   unsignedWarning,
 } from '../../functions/store/versions.ts'
 import { sharedStores, storeText } from '../../functions/store/workerd-bindings.ts'
+import { type Access, accessOf } from '../../hosting/access.ts'
 import {
   CommandError,
   EXIT,

@@ -1,8 +1,9 @@
 /**
  * Checks the flags with which `serve` and `join --functions` configure how deployed functions run.
  */
-import { networkOf } from '../../functions/caller.ts'
+
 import type { FunctionSettings } from '../../functions/host/deployed-function.ts'
+import { networkOf } from '../../hosting/http/caller.ts'
 import { UsageError } from '../command.ts'
 
 interface Given {

@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/client.ts'
 import { hostsOf, type Presence } from '../../functions/host/presence.ts'
-import { accessOf } from '../../functions/serving/access.ts'
+import { accessOf } from '../../hosting/access.ts'
 import type { Alarm, NodeStatus } from '../../protocol/status.ts'
 
 /** Runs `work` on a connection with the highest role that the user can have. */

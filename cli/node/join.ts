@@ -197,7 +197,7 @@ async function runNode(invocation: Invocation, prepared: Prepared): Promise<numb
     )
   }
   await loadNativeCode()
-  const { startNode } = await import('../../server/local-node.ts')
+  const { startNode } = await import('../../server/start-node.ts')
   // The node does not report itself ready until the port for apps is open, because a script may
   // call an app as soon as the node is ready.
   let isOpening = Boolean(options.functions)

@@ -1,11 +1,13 @@
 /** The proxy's link to one node. */
+
 import type { Duplex } from 'node:stream'
 import { takeHead } from '../../base/streams.ts'
 import type { Socket } from '../../client/connection/connection.ts'
+import { ACCEPTED } from '../../hosting/route.ts'
 import { PROXY_PROTOCOL, VOLUME_PROTOCOL } from '../../node/transport/member-streams.ts'
 import type { ProxyService } from '../../protocol/proxy.ts'
 import { VOLUME_SERVICE } from '../../protocol/volumes.ts'
-import { ACCEPTED, NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tunnels.ts'
+import { NOTE_MS, SERVICE_BYTES, Tunnels } from '../../server/proxy/tunnels.ts'
 
 export interface LinkEnd {
   readonly reason: string

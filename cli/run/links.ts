@@ -5,9 +5,9 @@
 import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNativeCode } from '../../base/native-code.ts'
-import { takeHead } from '../../base/streams.ts'
 import { linkTokenFor, tokenWebSocket } from '../../client/connect-to.ts'
 import type { Target } from '../../client/locate/find-cluster.ts'
+import { ACCEPTED, headOf } from '../../hosting/route.ts'
 import { SUBPROTOCOL, TOKEN_SUBPROTOCOL_PREFIX } from '../../protocol/protocol.ts'
 import {
   decodeRoute,
@@ -17,7 +17,6 @@ import {
   VOLUME_LINK_PROTOCOL,
   VOLUME_SERVICE,
 } from '../../protocol/volumes.ts'
-import { ACCEPTED } from '../../server/proxy/tunnels.ts'
 import type { Links } from '../../volumes/ports.ts'
 import type { NodeLink } from '../proxy/node-link.ts'
 import { NodePool, type PoolAccess } from '../proxy/node-pool.ts'
@@ -70,8 +69,7 @@ export class VolumeLinks implements Links {
   }
 
   async #accept(stream: Duplex): Promise<void> {
-    stream.on('error', () => {})
-    const route = decodeRoute(`${await takeHead(stream, ROUTE_BYTES).catch(() => '')}`)
+    const route = decodeRoute(await headOf(stream, ROUTE_BYTES))
     const join = route && route.term === this.#offer?.term && (await this.#offer.accept(route))
     if (!join) return void stream.destroy()
     stream.write(ACCEPTED)

@@ -7,8 +7,8 @@ import { expandHome, INPUT_BYTES_MAX, readTextFile, readTextStream } from '../..
 import type { Client } from '../../client/client.ts'
 import { infoOf, prefixesOfNamespace, putSteps } from '../../functions/bindings/kv-namespace.ts'
 import { checkKey } from '../../functions/bindings/kv-values.ts'
-import { accessOf } from '../../functions/serving/access.ts'
 import { functionNames, recordAt } from '../../functions/store/versions.ts'
+import { accessOf } from '../../hosting/access.ts'
 import {
   CommandError,
   EXIT,

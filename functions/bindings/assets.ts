@@ -2,15 +2,16 @@
  * Serves a function's static assets as Cloudflare does: by default before its `fetch` handler, and
  * through the assets binding in `env`.
  */
-import type { Assets } from '../store/record.ts'
-import { sizeInTag } from './asset-delivery.ts'
+
+import { sizeInTag } from '../../hosting/http/asset-delivery.ts'
 import {
   type Correction,
   type HeaderOf,
   NOT_FOUND,
   revalidated,
   wantsNoPage,
-} from './asset-fallback.ts'
+} from '../../hosting/http/asset-fallback.ts'
+import type { Assets } from '../store/record.ts'
 import { type AssetFile, type Manifest, manifestIn } from './asset-manifest.ts'
 import { assetAt, fallbackAt, INDEX } from './asset-paths.ts'
 import { cachedBlob, type LoadBlob } from './blob-cache.ts'

@@ -1,7 +1,7 @@
 /** The ports and host names that functions have claimed. */
 import { UsageError } from '../../base/command-error.ts'
+import type { Access } from '../../hosting/access.ts'
 import { hostsOf } from '../host/presence.ts'
-import type { Access } from '../serving/access.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { functionNames, recordAt } from '../store/versions.ts'
 

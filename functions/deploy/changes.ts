@@ -3,9 +3,9 @@
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import type { Text } from '../../base/pure/advice.ts'
 import { keysOfSchedule } from '../../client/coordination/schedule-keys.ts'
+import type { Access } from '../../hosting/access.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { haveSameClasses } from '../build/project/classes.ts'
-import type { Access } from '../serving/access.ts'
 import { deleteFilesExcept } from '../store/blob-files.ts'
 import { blobsPrefix } from '../store/blobs.ts'
 import {

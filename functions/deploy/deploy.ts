@@ -5,11 +5,11 @@
  */
 
 import type { Text } from '../../base/pure/advice.ts'
+import type { Access } from '../../hosting/access.ts'
 import type { Loss } from '../../protocol/status.ts'
 import { type Plan, planOf } from '../build/project/plan.ts'
 import { type Code, codeFor, projectOf } from '../build/project/project.ts'
 import type { Kind } from '../build/project/recognise.ts'
-import type { Access } from '../serving/access.ts'
 import type { FunctionRecord } from '../store/record.ts'
 import { presentOf, unsignedWarning } from '../store/versions.ts'
 import type { Engine } from '../store/workerd-bindings.ts'

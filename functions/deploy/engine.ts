@@ -1,9 +1,9 @@
 /** Chooses the engine of a function's next version, for `deploy` and `dev`. */
 
 import { UsageError } from '../../base/command-error.ts'
+import type { Access } from '../../hosting/access.ts'
 import type { Plan } from '../build/project/plan.ts'
 import { hostsOf } from '../host/presence.ts'
-import type { Access } from '../serving/access.ts'
 import { engineOf, type FunctionRecord } from '../store/record.ts'
 import type { Engine } from '../store/workerd-bindings.ts'
 import { findWorkerd } from '../workerd/binary.ts'

@@ -7,6 +7,7 @@ import { join, relative } from 'node:path'
 import { UsageError } from '../../base/command-error.ts'
 import { inParallel } from '../../base/in-parallel.ts'
 import { callAdmin } from '../../client/admin/call.ts'
+import { type Access, tokenOf } from '../../hosting/access.ts'
 import { RaftError } from '../../protocol/errors.ts'
 import { type Content, contentsOf } from '../build/project/file-contents.ts'
 import { IGNORE_FILE, IgnoreList } from '../build/project/ignore-list.ts'
@@ -19,7 +20,6 @@ import {
   secretIn,
   USER_TOKEN,
 } from '../build/project/secret-files.ts'
-import { type Access, tokenOf } from '../serving/access.ts'
 import { PROJECT_MODULES } from '../workerd/server-program.ts'
 
 interface Published {

@@ -2,8 +2,8 @@
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import type { Access } from '../../hosting/access.ts'
 import { hostsOf } from '../host/presence.ts'
-import type { Access } from '../serving/access.ts'
 import { type Exposure, type FunctionRecord, isPrivate, PRIVATE } from '../store/record.ts'
 
 /** The hosts of members below this feature level serve every app to every caller. */

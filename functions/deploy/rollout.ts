@@ -4,8 +4,8 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
+import type { Access } from '../../hosting/access.ts'
 import { hostsOf, type Presence } from '../host/presence.ts'
-import type { Access } from '../serving/access.ts'
 import type { FunctionRecord } from '../store/record.ts'
 
 export interface HostOutcome {

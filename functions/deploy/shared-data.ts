@@ -5,7 +5,7 @@
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
-import type { Access } from '../serving/access.ts'
+import type { Access } from '../../hosting/access.ts'
 import type { Bindings, FunctionRecord } from '../store/record.ts'
 import { functionNames, recordAt } from '../store/versions.ts'
 import {

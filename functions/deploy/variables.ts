@@ -1,8 +1,8 @@
 /** Changes the settings and secrets of a function, as a new version. */
 
 import { CommandError, UsageError } from '../../base/command-error.ts'
+import type { Access } from '../../hosting/access.ts'
 import { HYPERDRIVE, hyperdriveOf } from '../bindings/hyperdrive.ts'
-import type { Access } from '../serving/access.ts'
 import { type FunctionRecord, isBinding, keyOf } from '../store/record.ts'
 import { storedSecret } from '../store/secret-value.ts'
 import { addVersion } from '../store/versions.ts'

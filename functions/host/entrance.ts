@@ -3,12 +3,13 @@
  * (server/domains/app-connections.ts). The node sends their bytes only after the host's answer, so
  * none is buffered when the HTTP server gets the socket.
  */
+
 import { randomUUID, timingSafeEqual } from 'node:crypto'
 import { createServer, type Socket } from 'node:net'
 import { listenOnLoopback, takeHead } from '../../base/streams.ts'
+import { VISITORS } from '../../hosting/http/caller.ts'
 import { type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import { ANY_APP, USUAL_S3_PORTS } from '../../protocol/proxy.ts'
-import { VISITORS } from '../caller.ts'
 
 const HEAD_MS_MAX = 5000
 

@@ -10,6 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
 import type { Client, ReadOptions, WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import { type Access, accessOf, confirmAccess, confirmAlways } from '../../hosting/access.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import type { HostPorts } from '../../protocol/host-answers.ts'
 import {
@@ -19,13 +20,6 @@ import {
   REPORTED_FUNCTIONS_MAX,
   REPORTED_URL_CHARS_MAX,
 } from '../../protocol/host-ports.ts'
-import {
-  type Access,
-  accessOf,
-  confirmAccess,
-  confirmAlways,
-  keepLease,
-} from '../serving/access.ts'
 import { pageUrls } from '../store/page-urls.ts'
 import { decodeRecordText, engineOf, type FunctionRecord, keyOf, nameIn } from '../store/record.ts'
 import { functionNames, storedAt } from '../store/versions.ts'
@@ -258,11 +252,12 @@ export class FunctionHost {
           await this.#loadLastKnown(access, why, signal)
           report().catch(() => {})
         }
-        this.#lease = await leaseOnceServed(access, meanwhile, signal)
+        const lease = await leaseOnceServed(access, meanwhile, signal)
+        this.#lease = lease.id
         this.#lastFailure = ''
         await Promise.all([
-          this.#follow(access, presence, this.#lease, signal),
-          keepLease(access.client, this.#lease, signal),
+          this.#follow(access, presence, lease.id, signal),
+          lease.lost(),
           confirmAlways(access, signal),
           report(),
         ])

@@ -6,12 +6,13 @@
 
 import { randomUUID } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import { LINE_CHARS_MAX, LogFile, type LogLine, linesSince } from '../../base/files/log-file.ts'
+import { LogFile, type LogLine, lineOf, linesSince } from '../../base/files/log-file.ts'
 import type { WatchEvent } from '../../client/node.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import type { Access } from '../../hosting/access.ts'
+import { decrypt, encrypt } from '../../hosting/cipher.ts'
+import { HostLease } from '../../hosting/lease.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, grantLease, keepLease } from '../serving/access.ts'
-import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText, isFunctionName } from '../store/record.ts'
 import { hostsOf } from './presence.ts'
 
@@ -66,7 +67,7 @@ export class FunctionLogs {
   }
 
   add(name: string, text: string): void {
-    const line = { at: new Date().toISOString(), text: fitted(text) }
+    const line = lineOf(text)
     this.#fileOf(name).add(line)
     for (const reader of this.#readers.values()) {
       if (reader.name !== name) continue
@@ -142,13 +143,6 @@ export class FunctionLogs {
   }
 }
 
-/** Cuts a long line between two characters, and says so within the limit. */
-function fitted(text: string): string {
-  if (text.length <= LINE_CHARS_MAX) return text
-  const mark = `… [cut: the line has ${text.length} characters]`
-  return text.slice(0, LINE_CHARS_MAX - mark.length).replace(/\p{Cs}$/u, '') + mark
-}
-
 export type NodeLine = LogLine & { readonly node: string }
 
 /** Returns the stored lines of all hosts by time, and the hosts that were silent for `waitMs`. */
@@ -181,9 +175,9 @@ export async function* followLogs(
   signal: AbortSignal,
 ): AsyncGenerator<LogBatch> {
   const key = `${READERS_PREFIX}${randomUUID()}`
-  const lease = await grantLease(client)
-  const end = linkedSignal(signal)
-  keepLease(client, lease, end.signal).catch(() => end.abort())
+  const kept = await HostLease.forKeys(client)
+  const lease = kept.id
+  const end = linkedSignal(signal, kept.ended)
   try {
     const { revision } = await client.put(key, encrypt({ ...wanted, lease }, key, adminToken), {
       lease,
@@ -196,6 +190,6 @@ export async function* followLogs(
     if (!signal.aborted) throw error
   } finally {
     end.abort()
-    await client.revokeLease(lease).catch(() => {})
+    await kept.release()
   }
 }

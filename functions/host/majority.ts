@@ -2,8 +2,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
+import { type Access, confirmAccess } from '../../hosting/access.ts'
+import { HostLease } from '../../hosting/lease.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, confirmAccess, grantLease } from '../serving/access.ts'
 
 const RETRY_MS = 250
 
@@ -41,10 +42,10 @@ export async function leaseOnceServed(
   access: Access,
   meanwhile: (reason: string) => Promise<void>,
   signal: AbortSignal,
-): Promise<number> {
+): Promise<HostLease> {
   for (let isFirst = true; ; isFirst = false) {
     try {
-      return await grantLease(access.client)
+      return await HostLease.forKeys(access.client, signal)
     } catch (error) {
       if (!lacksLeader(error)) throw error
       if (isFirst) await meanwhile((error as Error).message)

@@ -3,7 +3,7 @@
  * versions change and while the function is idle.
  */
 import { createServer, type Server, type Socket } from 'node:net'
-import { SOCKET_SETTINGS } from '../http-server.ts'
+import { SOCKET_SETTINGS } from '../../hosting/http/http-server.ts'
 
 export interface OwnPortParts {
   readonly host: string

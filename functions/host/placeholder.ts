@@ -7,8 +7,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Client } from '../../client/node.ts'
 import { linkedSignal, onAbort } from '../../client/signals.ts'
+import { type Access, accessOf, confirmAlways } from '../../hosting/access.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, accessOf, confirmAlways, keepLease } from '../serving/access.ts'
 import { decodeRecordText } from '../store/record.ts'
 import { functionNames } from '../store/versions.ts'
 import { findWorkerd } from '../workerd/binary.ts'
@@ -100,7 +100,7 @@ export class Placeholder {
   async #standIn(access: Access, searching: AbortController, signal: AbortSignal): Promise<void> {
     const { client } = access
     const lease = await leaseOnceServed(access, async () => {}, signal)
-    this.#lease = lease
+    this.#lease = lease.id
     if ((await functionNames(access)).length > 0) return this.#parts.needed()
     this.wasEmpty = true
     searching.abort()
@@ -108,11 +108,11 @@ export class Placeholder {
     const hasWorkerd = typeof findWorkerd() === 'string'
     const { url } = this.#parts
     const presence = { node, url, hasWorkerd, functions: {} }
-    const revision = await announce(access, presence, lease)
+    const revision = await announce(access, presence, lease.id)
     // The watch would miss a function that was stored after the earlier listing and before that
     // revision, so list the functions again.
     if ((await functionNames(access)).length > 0) return this.#parts.needed()
-    await Promise.all([keepLease(client, lease, signal), this.#watch(client, revision, signal)])
+    await Promise.all([lease.lost(), this.#watch(client, revision, signal)])
   }
 
   /**

@@ -3,9 +3,9 @@
  * key attached to its lease.
  */
 
+import type { Access } from '../../hosting/access.ts'
+import { decrypt, encrypt } from '../../hosting/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import type { Access } from '../serving/access.ts'
-import { decrypt, encrypt } from '../store/cipher.ts'
 
 export interface Presence {
   /** The name of the node beside the host. */

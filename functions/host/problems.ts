@@ -2,8 +2,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import { callAdmin } from '../../client/admin/call.ts'
+import type { Access } from '../../hosting/access.ts'
 import type { HostReport } from '../../protocol/host-ports.ts'
-import type { Access } from '../serving/access.ts'
 import { isPaused } from '../store/record.ts'
 import { sharedStores, storeText } from '../store/workerd-bindings.ts'
 import type { DeployedFunction } from './deployed-function.ts'

@@ -2,7 +2,7 @@
  * Remembers the last version of a function that any host has started. A host that restarts falls
  * back to it while the newest version does not start, just as a host that has kept running.
  */
-import type { Access } from '../serving/access.ts'
+import type { Access } from '../../hosting/access.ts'
 import { type FunctionRecord, keyOf, keyOfStarted, keyOfVersion, withSettingsOf } from './record.ts'
 import { startedOf, storedAt } from './versions.ts'
 

@@ -8,11 +8,11 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { decodeJsonObject } from '../../base/json.ts'
 import { advice, onCluster, type Text } from '../../base/pure/advice.ts'
+import { decrypt, encrypt } from '../../hosting/cipher.ts'
 import { storedCommand } from '../../protocol/advice.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
 import { HYPERDRIVE } from '../bindings/hyperdrive.ts'
 import type { BlobId } from './blobs.ts'
-import { decrypt, encrypt } from './cipher.ts'
 import { type Engine, isServer, type WorkerdBindings } from './workerd-bindings.ts'
 
 export type Variables = Readonly<Record<string, string>>

@@ -12,9 +12,10 @@ import { advice, onCluster } from '../../base/pure/advice.ts'
 import { type Client, TIMEOUT_MS_DEFAULT, type WatchEvent } from '../../client/client.ts'
 import { askFiles } from '../../client/file-requests.ts'
 import { linkedSignal } from '../../client/signals.ts'
+import type { Access } from '../../hosting/access.ts'
+import { decrypt, encrypt } from '../../hosting/cipher.ts'
+import { HostLease } from '../../hosting/lease.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { type Access, grantLease, keepLease } from '../serving/access.ts'
-import { decrypt, encrypt } from '../store/cipher.ts'
 import { decodeRecordText } from '../store/record.ts'
 import { bucketOf } from './account.ts'
 import type { Functions } from './bindings/server.ts'
@@ -71,13 +72,13 @@ export async function askDatabase(
   const { client, adminToken } = access
   const key = REQUESTS_PREFIX + randomUUID()
   const path = pathOf(target, key)
-  const lease = await grantLease(client)
+  const kept = await HostLease.forKeys(client)
+  const lease = kept.id
   const progress = { key: `${key}/progress`, lease }
   const bytes = encodeJson({ ...request, progress })
   // On a slow link, the command's --timeout must also extend the time that a transfer may stall.
   const stallMs = Math.max(waitMs, TIMEOUT_MS_DEFAULT)
-  const end = linkedSignal(signal)
-  keepLease(client, lease, end.signal).catch(() => end.abort())
+  const end = linkedSignal(signal, kept.ended)
   try {
     await putFile(client, path, bytes, stallMs)
     const asked: Step = { type: 'asked', ...target, lease, digest: hash('sha256', bytes) }
@@ -99,7 +100,7 @@ export async function askDatabase(
     return await getFile(client, path, stallMs).catch(failAfterRun)
   } finally {
     end.abort()
-    await Promise.allSettled([client.revokeLease(lease), remove(client, path)])
+    await Promise.allSettled([kept.release(), remove(client, path)])
   }
 }
 

@@ -3,10 +3,10 @@
  * workerd would, and leaves each doubtful request to workerd.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { CORRECTIONS, KNOWN_HASHES, passWhole } from '../../hosting/http/pass-back.ts'
 import { type Manifest, manifestIn, RULE_LIMITS } from '../bindings/asset-manifest.ts'
 import { StaticAssets } from '../bindings/assets.ts'
 import { cachedBlob, type LoadBlob } from '../bindings/blob-cache.ts'
-import { CORRECTIONS, KNOWN_HASHES, passWhole } from '../serving/pass-back.ts'
 import type { BlobId } from '../store/blobs.ts'
 import type { Assets } from '../store/record.ts'
 import { workerdLabelsOf } from './config/asset-labels.ts'

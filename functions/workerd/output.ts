@@ -3,10 +3,10 @@
  * chatter, and with stack traces that name source files.
  */
 import { decodeJsonObject } from '../../base/json.ts'
+import { startOfCut } from '../../hosting/printed-lines.ts'
+import { redactorOf } from '../../hosting/redaction.ts'
 import { ALARM_INDEX_ID } from '../../protocol/alarm-index.ts'
 import { SourceLookup } from '../built-in/source-lookup.ts'
-import { startOfCut } from '../serving/printed-lines.ts'
-import { redactorOf } from '../serving/redaction.ts'
 import type { Variables } from '../store/record.ts'
 import type { Source } from '../store/source.ts'
 

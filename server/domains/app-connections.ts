@@ -8,7 +8,8 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
 import { Shares } from '../../base/pure/shares.ts'
-import { spliceHttp, takeHead } from '../../base/streams.ts'
+import { spliceHttp } from '../../base/streams.ts'
+import { ACCEPTED, greeted, headOf } from '../../hosting/route.ts'
 import { VISITOR_PROTOCOL, VISITORS_MAX } from '../../node/transport/member-streams.ts'
 import { domainMark, type Entrance, VISITOR_HEAD_BYTES } from '../../protocol/host-ports.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
@@ -33,14 +34,11 @@ interface Slot {
   stream?: Promise<Duplex | null>
 }
 
-/** After this time without an answer, the next member is tried. */
-const ANSWER_MS_MAX = 3000
 /**
  * A forwarded connection begins with a *head* of fixed size (protocol/host-ports.ts). This much of
  * it is left after the host's secret and a space.
  */
 const WORDS_CHARS_MAX = VISITOR_HEAD_BYTES - 37
-const ACCEPTED = '+'
 const HOST_START_MS_MAX = 10_000
 const HOST_POLL_MS = 50
 
@@ -52,13 +50,8 @@ export class AppConnections {
   constructor(parts: AppConnectionsParts) {
     this.#parts = parts
     parts.node.handle(VISITOR_PROTOCOL, async (stream) => {
-      const host = await takeHead(
-        stream.on('error', () => {}),
-        VISITOR_HEAD_BYTES,
-      ).then(
-        (head) => this.#toOwnHost(`${head}`.trim()),
-        () => null,
-      )
+      const head = await headOf(stream, VISITOR_HEAD_BYTES)
+      const host = head === '' ? null : await this.#toOwnHost(head.trim())
       if (host === null) return void stream.destroy()
       stream.write(ACCEPTED)
       spliceHttp(stream, host)
@@ -82,7 +75,7 @@ export class AppConnections {
       // closed.
       const at = others.findIndex((one) => (this.#slots.get(one)?.size ?? 0) < VISITORS_MAX)
       const stream = await this.#toMember(others.splice(Math.max(at, 0), 1)[0] as number, address)
-      if (stream !== null && (await greeted(stream, head, ACCEPTED)) !== null) return stream
+      if (stream !== null && (await greeted(stream, head.padEnd(VISITOR_HEAD_BYTES)))) return stream
     }
     return null
   }
@@ -115,7 +108,8 @@ export class AppConnections {
     const entrance = this.#parts.entrance()
     if (entrance === undefined) return null
     const { port, secret, proof } = entrance
-    return greeted(connect({ host: '127.0.0.1', port, noDelay: true }), `${secret} ${head}`, proof)
+    const socket = connect({ host: '127.0.0.1', port, noDelay: true })
+    return greeted(socket, `${secret} ${head}`.padEnd(VISITOR_HEAD_BYTES), proof)
   }
 
   async #untilHostReports(): Promise<void> {
@@ -123,14 +117,4 @@ export class AppConnections {
     while (this.#parts.entrance() === undefined && performance.now() < endMs)
       await pause(HOST_POLL_MS, null, { ref: false })
   }
-}
-
-async function greeted(stream: Duplex, head: string, expected: string): Promise<Duplex | null> {
-  const late = setTimeout(() => stream.destroy(), ANSWER_MS_MAX)
-  stream.on('error', () => {}).write(head.padEnd(VISITOR_HEAD_BYTES))
-  const answer = await takeHead(stream, expected.length).catch(() => '')
-  clearTimeout(late)
-  if (`${answer}` === expected) return stream
-  stream.destroy()
-  return null
 }

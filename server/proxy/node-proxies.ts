@@ -16,8 +16,9 @@ import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
 import { integer } from '../../base/pure/shapes.ts'
-import { spliceHttp, takeHead, takeHttpHead } from '../../base/streams.ts'
-import { HEAD_BYTES_MAX, refuseOn } from '../../functions/http-server.ts'
+import { spliceHttp, takeHttpHead } from '../../base/streams.ts'
+import { HEAD_BYTES_MAX, refuseOn } from '../../hosting/http/http-server.ts'
+import { ACCEPTED, headOf } from '../../hosting/route.ts'
 import type { Feature } from '../../node/features.ts'
 import { type Caller, whyExpired } from '../../node/gateway/access/access.ts'
 import type { TokenEpochs } from '../../node/gateway/access/client-tokens.ts'
@@ -31,7 +32,7 @@ import type { WebSocketOverChannel } from '../../protocol/secure/web-socket-over
 import { isVolumeName, VOLUME_SERVICE } from '../../protocol/volumes.ts'
 import type { AppConnections } from '../domains/app-connections.ts'
 import type { NodeVolumes } from '../volumes.ts'
-import { ACCEPTED, SERVICE_BYTES, Tunnels } from './tunnels.ts'
+import { SERVICE_BYTES, Tunnels } from './tunnels.ts'
 import { type VolumeLink, VolumeRoutes, type VolumeRoutesParts } from './volume-routes.ts'
 import { VolumeVisitors } from './volume-visitors.ts'
 
@@ -155,7 +156,7 @@ export class NodeProxies implements Feature {
   }
 
   async #serve(link: Link, stream: Duplex): Promise<void> {
-    const name = `${await takeHead(stream, SERVICE_BYTES).catch(() => '')}`.trim()
+    const name = (await headOf(stream, SERVICE_BYTES)).trim()
     if (name === VOLUME_SERVICE && this.#isStillAdmitted(link))
       return this.#volumes.serve(link, stream)
     const service = link.reach === 'all' && PROXY_SERVICES.find((one) => one === name)
@@ -175,7 +176,7 @@ export class NodeProxies implements Feature {
    */
   async #serveByHost(link: Link, stream: Duplex, toApps: Dial): Promise<void> {
     const { volumes } = this.#parts
-    stream.on('error', () => {}).write(ACCEPTED)
+    stream.write(ACCEPTED)
     const first = await takeHttpHead(stream, HEAD_BYTES_MAX).catch(() => null)
     if (first === null) return void stream.destroy()
     stream.unshift(Buffer.concat([Buffer.from(first.head, 'latin1'), first.rest]))

@@ -25,9 +25,8 @@ export interface TunnelsParts {
   readonly opened?: (stream: Duplex) => void
 }
 
-/** A stream begins with the padded name of its service, which the node answers with ACCEPTED. */
+/** The head of a stream (hosting/route.ts) is the padded name of its service. */
 export const SERVICE_BYTES = 8
-export const ACCEPTED = '+'
 /** Each end sends a note this often, so silence means that it is gone. */
 export const NOTE_MS = 1000
 

@@ -4,8 +4,10 @@
  * primary's, and then into the primary's link. Both ends must have the right to write the volume's
  * keys.
  */
+
 import type { Duplex } from 'node:stream'
-import { spliceHalfOpen, takeHead } from '../../base/streams.ts'
+import { spliceHalfOpen } from '../../base/streams.ts'
+import { headOf } from '../../hosting/route.ts'
 import type { Caller } from '../../node/gateway/access/access.ts'
 import { VOLUME_PROTOCOL } from '../../node/transport/member-streams.ts'
 import type { StreamingNode } from '../../protocol/member-calls.ts'
@@ -71,8 +73,7 @@ async function relay(
   near: Duplex,
   dial: (route: Route) => Promise<Duplex> | undefined,
 ): Promise<void> {
-  near.on('error', () => {})
-  const route = decodeRoute(`${await takeHead(near, ROUTE_BYTES).catch(() => '')}`)
+  const route = decodeRoute(await headOf(near, ROUTE_BYTES))
   const far = route && (await dial(route)?.catch(() => null))
   if (!route || !far) return void near.destroy()
   far.write(encodeRoute(route))

@@ -1,17 +1,15 @@
 /** Leads the visitors of domains and of `raft-p2p proxy` to the primary of a volume. */
 import type { Duplex } from 'node:stream'
 import { setTimeout as pause } from 'node:timers/promises'
-import { spliceHalfOpen, takeHead } from '../../base/streams.ts'
-import { refuseOn } from '../../functions/http-server.ts'
+import { spliceHalfOpen } from '../../base/streams.ts'
+import { refuseOn } from '../../hosting/http/http-server.ts'
+import { greeted } from '../../hosting/route.ts'
 import { encodeRoute, type Visitor } from '../../protocol/volumes.ts'
 import type { NodeVolumes } from '../volumes.ts'
-import { ACCEPTED } from './tunnels.ts'
 import type { VolumeRoutes } from './volume-routes.ts'
 
 /** A visitor waits this long for a primary whose program listens, as during a takeover. */
 const WAIT_MS_MAX = 30_000
-/** A primary that has lost its power does not refuse a connection, so it gets only this long. */
-const ANSWER_MS_MAX = 3000
 const RETRY_MS = 250
 const CHECK_MS = 1000
 
@@ -41,7 +39,7 @@ export class VolumeVisitors {
       if (nodeKey === undefined) continue
       const route = { name, term, nodeKey, port: port ?? ports[0] ?? 0, visitor }
       const far = await this.#routes.dial(route)?.catch(() => null)
-      if (!far || !(await isAccepted(far, encodeRoute(route)))) continue
+      if (!far || !(await greeted(far, encodeRoute(route)))) continue
       // A former primary may be paused, and would never close the connection.
       let isFormer = false
       const check = setInterval(() => {
@@ -53,12 +51,4 @@ export class VolumeVisitors {
     }
     refuseOn(near, 503, `no machine serves a port of the volume ${name} at the moment`)
   }
-}
-
-async function isAccepted(stream: Duplex, head: string): Promise<boolean> {
-  const late = setTimeout(() => stream.destroy(), ANSWER_MS_MAX)
-  stream.on('error', () => {}).write(head)
-  const answer = await takeHead(stream, ACCEPTED.length).catch(() => '')
-  clearTimeout(late)
-  return `${answer}` === ACCEPTED
 }

@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|volumes|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|hosting|volumes|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g
@@ -66,7 +66,8 @@ const JUSTIFIED: Readonly<Record<string, readonly [number, string]>> = {
   'backup/run.ts': [1, 'the time of a backup'],
   'node/gateway/access/tickets.ts': [1, 'a ticket is checked by other nodes'],
   'node/gateway/http/routes/watch-tickets.ts': [1, 'a ticket is checked by other nodes'],
-  'server/local-node.ts': [2, 'times in the status, clock skew; the validity of a certificate'],
+  'server/local-node.ts': [1, 'times in the status, clock skew'],
+  'server/node-features.ts': [1, 'the validity of a certificate'],
   'node/metrics/report.ts': [1, 'process_start_time_seconds'],
   'objects/in-node/node-host.ts': [1, 'S3 dates objects, signatures and expiry by the calendar'],
   'options/log.ts': [1, 'the time of a log line'],

@@ -7,7 +7,7 @@
  */
 import fs from 'node:fs'
 import { constants as osConstants } from 'node:os'
-import type { Gate } from '../../functions/serving/gate.ts'
+import type { Gate } from '../../hosting/gate.ts'
 import type { Place } from '../copy/changes.ts'
 import { nowUs } from '../copy/local-copy.ts'
 import { type Inode, isFile, PERMISSIONS } from '../copy/tree.ts'

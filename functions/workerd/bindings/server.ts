@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/client.ts'
+import type { Gate } from '../../../hosting/gate.ts'
+import { HttpServer, refuseOn } from '../../../hosting/http/http-server.ts'
+import { refuse } from '../../../hosting/http/pass-back.ts'
 import { KvNamespace } from '../../bindings/kv-namespace.ts'
-import { HttpServer, refuseOn } from '../../http-server.ts'
-import type { Gate } from '../../serving/gate.ts'
-import { refuse } from '../../serving/pass-back.ts'
 import type { Running } from '../../serving/running.ts'
 import { engineOf, type FunctionRecord } from '../../store/record.ts'
 import { keptStores, storeText } from '../../store/workerd-bindings.ts'
@@ -30,7 +30,7 @@ export interface BindingsParts {
   readonly functions: Functions
   /**
    * A call may carry data that the process has read, so like an answer it is held back while that
-   * data may be stale (../../serving/gate.ts).
+   * data may be stale (hosting/gate.ts).
    */
   readonly gate: Gate | undefined
   readonly openClient: () => Client

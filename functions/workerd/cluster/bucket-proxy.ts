@@ -9,8 +9,8 @@
  */
 import { connect, createServer } from 'node:net'
 import { listenOnLoopback } from '../../../base/streams.ts'
+import type { Gate } from '../../../hosting/gate.ts'
 import { ALARM_FILES_PREFIX } from '../../../protocol/alarm-index.ts'
-import type { Gate } from '../../serving/gate.ts'
 import type { WorkerdChild } from '../child.ts'
 import { relayHttp, type Verdict } from './http-relay.ts'
 import { OwnRecord, RECORDS_PREFIX, shownRecord } from './node-records.ts'

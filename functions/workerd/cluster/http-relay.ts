@@ -7,10 +7,10 @@
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
-import { without } from '../../caller.ts'
-import { HEAD_BYTES_MAX, refuseOn } from '../../http-server.ts'
-import { AnswerParser } from '../../serving/answer-parser.ts'
-import type { Head } from '../../serving/pass-back.ts'
+import { AnswerParser } from '../../../hosting/http/answer-parser.ts'
+import { without } from '../../../hosting/http/caller.ts'
+import { HEAD_BYTES_MAX, refuseOn } from '../../../hosting/http/http-server.ts'
+import type { Head } from '../../../hosting/http/pass-back.ts'
 
 export type Edit = (body: string) => string
 /**

@@ -7,8 +7,8 @@
  */
 
 import type { Client } from '../../../client/client.ts'
+import { decrypt, encrypt } from '../../../hosting/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../../../protocol/app-storage.ts'
-import { decrypt, encrypt } from '../../store/cipher.ts'
 
 /**
  * The stages of an instance, in their order. `drained` takes no new request, and `left` has handed

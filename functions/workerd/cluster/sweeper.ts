@@ -8,7 +8,7 @@
 import type { Client } from '../../../client/client.ts'
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
 import { askFiles } from '../../../client/file-requests.ts'
-import { accessOf } from '../../serving/access.ts'
+import { accessOf } from '../../../hosting/access.ts'
 import { addVersion } from '../../store/versions.ts'
 import { bucketOf } from '../account.ts'
 import type { Membership } from './membership.ts'

@@ -8,7 +8,7 @@ import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import { splice } from '../../../base/streams.ts'
-import { type Gate, gated } from '../../serving/gate.ts'
+import { type Gate, gated } from '../../../hosting/gate.ts'
 
 /** These ports lie below the ephemeral ranges, and below Kubernetes' node ports. */
 const PORTS = [23_000, 25_000] as const

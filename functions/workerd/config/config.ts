@@ -2,7 +2,7 @@
  * The configuration of one workerd process. Its paths are relative to the process's private folder,
  * and it listens only on Unix sockets there.
  */
-import { PEER_HEADER } from '../../caller.ts'
+import { PEER_HEADER } from '../../../hosting/http/caller.ts'
 import type { WorkerdSource } from '../../store/source.ts'
 import {
   keptStores,

@@ -31,7 +31,7 @@ type ServerClass = new (
 
 /**
  * The interval at which the lease is checked. It must be shorter than the lease's safety margin
- * (../cluster/lease.ts).
+ * (hosting/lease.ts).
  */
 const FENCE_MS = 250
 /** The program may replace the globals. */

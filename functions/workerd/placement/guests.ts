@@ -8,7 +8,7 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { HttpServer, type HttpServerParts } from '../../http-server.ts'
+import { HttpServer, type HttpServerParts } from '../../../hosting/http/http-server.ts'
 import type { WorkerdChild } from '../child.ts'
 
 export interface Greeting {

@@ -7,10 +7,10 @@ import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { takeHead } from '../../../base/streams.ts'
-import { without } from '../../caller.ts'
-import { AnswerParser } from '../../serving/answer-parser.ts'
-import type { Gate } from '../../serving/gate.ts'
-import { ENDED, passBack, refuseAfter } from '../../serving/pass-back.ts'
+import type { Gate } from '../../../hosting/gate.ts'
+import { AnswerParser } from '../../../hosting/http/answer-parser.ts'
+import { without } from '../../../hosting/http/caller.ts'
+import { ENDED, passBack, refuseAfter } from '../../../hosting/http/pass-back.ts'
 import { DECLINED, type Greeting, REPORT_HEADER } from './guests.ts'
 
 export interface OwnerLinkParts {
@@ -18,7 +18,7 @@ export interface OwnerLinkParts {
   readonly dial: () => Promise<Socket>
   readonly greeting: Greeting
   /**
-   * This host's own gate, which holds back answers that may be stale (../../serving/gate.ts). The
+   * This host's own gate, which holds back answers that may be stale (hosting/gate.ts). The
    * answers have already passed the gate of the other instance, the database's *owner*.
    */
   readonly gate: Gate

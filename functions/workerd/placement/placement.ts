@@ -6,9 +6,9 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { buffer } from 'node:stream/consumers'
-import { without } from '../../caller.ts'
-import { type Extras, headOf } from '../../serving/forward.ts'
-import { headersOf } from '../../serving/pass-back.ts'
+import { without } from '../../../hosting/http/caller.ts'
+import { type Extras, headOf } from '../../../hosting/http/forward.ts'
+import { headersOf } from '../../../hosting/http/pass-back.ts'
 import type { FunctionRecord } from '../../store/record.ts'
 import type { WorkerdChild } from '../child.ts'
 import type { Membership } from '../cluster/membership.ts'

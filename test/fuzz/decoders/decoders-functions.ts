@@ -1,6 +1,6 @@
 /** What the host of functions reads from workerd. */
 import * as fc from 'fast-check'
-import { AnswerParser } from '../../../functions/serving/answer-parser.ts'
+import { AnswerParser } from '../../../hosting/http/answer-parser.ts'
 import { MalformedError } from '../../../protocol/bytes.ts'
 import { type AnyRow, orNull, row } from './rows.ts'
 
@@ -31,7 +31,7 @@ function bodyOf({ buffer, byteOffset, length }: Uint8Array): string | null {
 export const FUNCTION_DECODERS: readonly AnyRow[] = [
   row<Uint8Array, string>({
     name: 'an answer of workerd',
-    covers: ['functions/serving/answer-parser.ts#AnswerParser'],
+    covers: ['hosting/http/answer-parser.ts#AnswerParser'],
     kind: 'bytes',
     values: fc.string({ maxLength: 200, size: 'max' }),
     encode: answerWith,

@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { administer, type Client, connect } from '../../../client/node.ts'
 import type { Apps } from '../../../functions/deploy/apps.ts'
 import { hostsOf } from '../../../functions/host/presence.ts'
-import { accessOf } from '../../../functions/serving/access.ts'
+import { accessOf } from '../../../hosting/access.ts'
 import {
   cleanUp,
   eventually,

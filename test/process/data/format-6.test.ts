@@ -6,9 +6,9 @@
 
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { accessOf } from '../../../functions/serving/access.ts'
 import { replacedBy } from '../../../functions/store/record.ts'
 import { presentOf } from '../../../functions/store/versions.ts'
+import { accessOf } from '../../../hosting/access.ts'
 import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '../../../node/members/feature-level.ts'
 import { BUCKET, FAR_CRON, LONG_VALUE, REPLACED } from '../../fixtures/v6/contents.ts'
 import { pointsOf } from '../../fixtures/writing.ts'

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs'
 import { connect } from '../../../client/node.ts'
 import { type FunctionStatus, hostsOf } from '../../../functions/host/presence.ts'
-import { type Access, accessOf } from '../../../functions/serving/access.ts'
 import { NO_BINDINGS } from '../../../functions/store/record.ts'
 import { addVersion, type Draft } from '../../../functions/store/versions.ts'
+import { type Access, accessOf } from '../../../hosting/access.ts'
 import {
   eventually,
   type LogEvent,

@@ -3,7 +3,7 @@
  * over once that lease has ended, so its gate must close first.
  */
 import { SYSTEM_CLOCK } from '../../../client/coordination/clock.ts'
-import { HostLease } from '../../../functions/workerd/cluster/lease.ts'
+import { HostLease } from '../../../hosting/lease.ts'
 import { wrong } from '../failure.ts'
 import { type AppContext, pause } from './app-context.ts'
 

@@ -91,7 +91,7 @@ export const APP_BUGS: readonly PlantedBug[] = [
   // --- hosts of stateful functions ---------------------------------------------------------------
   {
     name: "a host's gate stays open beyond its lease",
-    file: 'functions/workerd/cluster/lease.ts',
+    file: 'hosting/lease.ts',
     find: 'const SAFE_SHARE = 0.9\n',
     replace: 'const SAFE_SHARE = 1.3\n',
     preset: 'hosts',

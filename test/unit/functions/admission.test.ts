@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { listenOnLoopback } from '../../../base/streams.ts'
-import { Admission } from '../../../functions/admission.ts'
-import { HttpServer } from '../../../functions/http-server.ts'
+import { Admission } from '../../../hosting/http/admission.ts'
+import { HttpServer } from '../../../hosting/http/http-server.ts'
 
 const LARGE = 'content-length: 9000000\r\n\r\n'
 

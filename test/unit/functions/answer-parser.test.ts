@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AnswerParser } from '../../../functions/serving/answer-parser.ts'
+import { AnswerParser } from '../../../hosting/http/answer-parser.ts'
 
 const OK = 'HTTP/1.1 200 OK\r\n'
 const CHUNKED = `${OK}transfer-encoding: chunked\r\n\r\n`

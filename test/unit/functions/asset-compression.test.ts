@@ -4,7 +4,7 @@ import type { ServerResponse } from 'node:http'
 import { setImmediate as turn } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { compressing } from '../../../functions/bindings/asset-compression.ts'
+import { compressing } from '../../../hosting/http/asset-compression.ts'
 
 const caller = () => Object.assign(new EventEmitter(), { req: { socket: {} } }) as ServerResponse
 

@@ -2,7 +2,7 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { inNetworks } from '../../../discovery/addresses.ts'
-import { callerOf, markCaller, networkOf } from '../../../functions/caller.ts'
+import { callerOf, markCaller, networkOf } from '../../../hosting/http/caller.ts'
 
 const isProxy = inNetworks(['10.0.0.0/8', 'fd00::/8'])
 

@@ -3,8 +3,8 @@ import { createHmac } from 'node:crypto'
 import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { decrypt, encrypt } from '../../../functions/store/cipher.ts'
 import { NO_BINDINGS, nameIn, openRecord, sealRecord } from '../../../functions/store/record.ts'
+import { decrypt, encrypt } from '../../../hosting/cipher.ts'
 
 const TOKEN = 'the admin token'
 const record = {

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readLines, startOfCut } from '../../../functions/serving/printed-lines.ts'
 import { Output } from '../../../functions/workerd/output.ts'
+import { readLines, startOfCut } from '../../../hosting/printed-lines.ts'
 
 test('a huge message is cut, also within an escape, and its neighbours stay whole', async () => {
   for (let shift = 0; shift < 6; shift++) {

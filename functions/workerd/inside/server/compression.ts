@@ -4,7 +4,11 @@
  */
 import { once } from 'node:events'
 import zlib from 'node:zlib'
-import { type Coding, codingFor, isCompressible } from '../../../bindings/asset-compression.ts'
+import {
+  type Coding,
+  codingFor,
+  isCompressible,
+} from '../../../../hosting/http/asset-compression.ts'
 import type { Handler } from './listeners.ts'
 
 const { Z_SYNC_FLUSH, BROTLI_OPERATION_FLUSH, BROTLI_PARAM_QUALITY, BROTLI_PARAM_LGWIN } =

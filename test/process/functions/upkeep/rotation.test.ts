@@ -4,9 +4,9 @@
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { accessOf } from '../../../../functions/serving/access.ts'
 import { keyOfPending, sealRecord } from '../../../../functions/store/record.ts'
 import { presentOf } from '../../../../functions/store/versions.ts'
+import { accessOf } from '../../../../hosting/access.ts'
 import { freePort } from '../../../support/free-port.ts'
 import {
   cleanUp,

@@ -11,7 +11,7 @@ import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
 import { hostsOf } from '../../../../functions/host/presence.ts'
-import { accessOf } from '../../../../functions/serving/access.ts'
+import { accessOf } from '../../../../hosting/access.ts'
 import { freePort } from '../../../support/free-port.ts'
 import {
   type Answer,

@@ -2,7 +2,6 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { administer, type CallOptions, type Client } from '../../../../client/client.ts'
-import { accessOf } from '../../../../functions/serving/access.ts'
 import { bucketOf } from '../../../../functions/workerd/account.ts'
 import {
   type Answerer,
@@ -10,6 +9,7 @@ import {
   askDatabase,
   REQUESTS_PREFIX,
 } from '../../../../functions/workerd/database-requests.ts'
+import { accessOf } from '../../../../hosting/access.ts'
 import { RaftError } from '../../../../protocol/errors.ts'
 import { decodeMessage } from '../../../../protocol/objects.ts'
 import { BackupLab } from '../../../support/backup-lab.ts'

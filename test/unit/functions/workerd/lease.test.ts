@@ -2,7 +2,7 @@
 import * as fc from 'fast-check'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HostLease } from '../../../../functions/workerd/cluster/lease.ts'
+import { HostLease } from '../../../../hosting/lease.ts'
 
 test('the gate is never open after the lease has expired, however its renewals are delayed or lost', async () => {
   const ttlMs = 3000

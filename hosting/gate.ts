@@ -1,6 +1,6 @@
 /**
  * A *gate* holds back a process's answers while they might be stale, because another host may have
- * taken its Durable Objects over (workerd/cluster/lease.ts). Check it after reading the bytes,
+ * taken its data over (lease.ts). Check it after reading the bytes,
  * never before.
  */
 import { Transform } from 'node:stream'

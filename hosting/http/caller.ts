@@ -5,7 +5,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
-import { ANY_APP } from '../protocol/proxy.ts'
+import { ANY_APP } from '../../protocol/proxy.ts'
 
 export interface Caller {
   readonly address: string

@@ -1,5 +1,6 @@
-/** Cleans what a function prints before it is logged. */
-import type { Variables } from '../store/record.ts'
+/** Cleans what a program prints before it is logged. */
+
+export type Secrets = Readonly<Record<string, string>>
 
 /**
  * Shorter lines of a secret are not redacted: a secret in JSON has lines such as `}`, which other
@@ -10,7 +11,7 @@ const HIDDEN_CHARS_MIN = 4
 const COLOURS = new RegExp(`${'\x1b'}\\[[\\d;]*m`, 'g')
 
 /** Returns a function that removes colours and these secrets from a text. */
-export function redactorOf(secrets: Variables): (text: string) => string {
+export function redactorOf(secrets: Secrets): (text: string) => string {
   const lines = Object.values(secrets)
     .flatMap((secret) => secret.split(/[\r\n]/).map((line) => line.trim()))
     .filter((line) => line.length >= HIDDEN_CHARS_MIN)

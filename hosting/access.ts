@@ -1,12 +1,12 @@
 /**
- * An admin connection to the cluster for managing and running functions, with the tokens that were
+ * An admin connection to the cluster for managing and running apps, with the tokens that were
  * valid when it was opened.
  */
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { callAdmin } from '../../client/admin/call.ts'
-import type { Client } from '../../client/node.ts'
-import type { EarlierTokens } from '../../protocol/host-answers.ts'
+import { callAdmin } from '../client/admin/call.ts'
+import type { Client } from '../client/node.ts'
+import type { EarlierTokens } from '../protocol/host-answers.ts'
 
 export interface Access {
   readonly client: Client
@@ -16,7 +16,6 @@ export interface Access {
   readonly adminToken: string
 }
 
-const LEASE_MS = 30_000
 /** The interval at which the host checks whether the tokens were rotated. */
 const TOKENS_MS = 2000
 
@@ -46,28 +45,6 @@ export async function confirmAlways(access: Access, signal: AbortSignal): Promis
 /** Returns the admin tokens from before a rotation. */
 export async function earlierTokensOf({ client }: Pick<Access, 'client'>): Promise<EarlierTokens> {
   return await callAdmin(client, 'functions.earlier-tokens', {})
-}
-
-/** Grants a lease for keys that must not outlive this process. */
-export async function grantLease(client: Client): Promise<number> {
-  return (await client.grantLease(LEASE_MS, { endsWithProcess: true })).lease
-}
-
-/**
- * Keeps the lease alive, also through periods without a leader. Rejects when the signal aborts or
- * the lease has ended.
- */
-export async function keepLease(
-  client: Client,
-  lease: number,
-  signal: AbortSignal,
-): Promise<never> {
-  for (;;) {
-    await pause(LEASE_MS / 3, null, { signal })
-    await client.keepLease(lease, { signal }).catch((error) => {
-      if (error.code === 'not-found') throw error
-    })
-  }
 }
 
 export async function tokenOf(client: Client, role: 'admin' | 'write' | 'read'): Promise<string> {

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { Shares } from '../base/pure/shares.ts'
+import { Shares } from '../../base/pure/shares.ts'
 import { callerOf, peerOf, type Trust, VISITORS } from './caller.ts'
 
 export interface AdmissionParts {

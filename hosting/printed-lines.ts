@@ -3,8 +3,7 @@
  * serves all functions on one thread.
  */
 import type { Readable } from 'node:stream'
-import type { Variables } from '../store/record.ts'
-import { redactorOf } from './redaction.ts'
+import { redactorOf, type Secrets } from './redaction.ts'
 
 const LINE_BYTES_MAX = 256 * 1024
 /** Of a line that was cut, this much is logged. In workerd's JSON it may hold many short lines. */
@@ -38,7 +37,7 @@ export function readLines(input: Readable, take: (line: string, isCut: boolean) 
  * Returns what to log of a line that was cut. Its end is dropped, because that may be the first
  * part of a secret, which redaction would miss.
  */
-export function startOfCut(line: string, secrets: Variables): string {
+export function startOfCut(line: string, secrets: Secrets): string {
   const longest = Math.max(1, ...Object.values(secrets).map(({ length }) => length))
   const start = redactorOf(secrets)(line).slice(0, -longest).slice(0, CUT_CHARS_MAX)
   return `[cut: a message may have ${LINE_BYTES_MAX / 1024} KiB] ${start}`

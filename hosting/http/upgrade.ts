@@ -4,9 +4,9 @@
  */
 import { type Duplex, PassThrough, Transform } from 'node:stream'
 import { takeHttpHead } from '../../base/streams.ts'
-import { HEAD_BYTES_MAX, refuseOn } from '../http-server.ts'
+import { type Gate, gated } from '../gate.ts'
 import { AnswerParser } from './answer-parser.ts'
-import { type Gate, gated } from './gate.ts'
+import { HEAD_BYTES_MAX, refuseOn } from './http-server.ts'
 import { ENDED } from './pass-back.ts'
 
 /** `hop` has been sent the request. `early` holds what the caller has sent after it. */

@@ -1,12 +1,12 @@
 /** Writes the answer of a function's process to its caller. */
 import type { ServerResponse } from 'node:http'
 import { Transform, type Writable } from 'node:stream'
-import type { BodyFilter } from '../bindings/asset-compression.ts'
-import { deliveryOf, type KnownHash, slicing } from '../bindings/asset-delivery.ts'
-import type { Correction, HeaderOf } from '../bindings/asset-fallback.ts'
-import { peerOf, without } from '../caller.ts'
-import { HEAD_BYTES_MAX } from '../http-server.ts'
-import { type Gate, gated } from './gate.ts'
+import { type Gate, gated } from '../gate.ts'
+import type { BodyFilter } from './asset-compression.ts'
+import { deliveryOf, type KnownHash, slicing } from './asset-delivery.ts'
+import type { Correction, HeaderOf } from './asset-fallback.ts'
+import { peerOf, without } from './caller.ts'
+import { HEAD_BYTES_MAX } from './http-server.ts'
 
 export interface Head {
   readonly statusCode?: number | undefined
@@ -28,7 +28,7 @@ const NOT_IN_RESPONSE = ['connection', 'keep-alive', 'transfer-encoding', 'conte
 export const KNOWN_HASHES = new WeakMap<ServerResponse, KnownHash>()
 /**
  * Maps each answer of an app with assets to the function that corrects it, as when index.html was
- * served for a missing script (../bindings/asset-fallback.ts).
+ * served for a missing script (asset-fallback.ts).
  */
 export const CORRECTIONS = new WeakMap<
   ServerResponse,

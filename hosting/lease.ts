@@ -1,24 +1,24 @@
 /**
- * The lease under which this host's stateful instances are registered. Other hosts take an
- * instance's objects over once it has ended.
+ * The lease under which this machine holds something that others take over once it has ended: an
+ * app's Durable Objects, a volume, or just a key that says that it is there.
  *
- * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. workerd
- * on n1 still has the old value in memory, and would answer reads with it. So the lease is a
- * *gate*: n1 lets an answer out only while the lease cannot have expired. Its age counts from when
- * the last successful renewal was sent. During a slow election the answers only wait, because a
- * renewal that succeeds proves that nobody has taken over.
- *
- * A function is *stateful* if it keeps data in its bucket, as with Durable Objects or D1. An
- * *object* here is a Durable Object, as D1 databases, queues and Workflows are too.
+ * Example: n1 is cut off, its lease expires, and n2 takes a counter over and increments it. The
+ * program on n1 still has the old value in memory, and would answer reads with it. So the lease is
+ * a *gate*: n1 lets an answer out only while the lease cannot have expired. Its age counts from
+ * when the last successful renewal was sent. During a slow election the answers only wait, because
+ * a renewal that succeeds proves that nobody has taken over.
  */
-import type { Client } from '../../../client/client.ts'
-import type { Clock } from '../../../client/coordination/clock.ts'
-import type { Gate } from '../../serving/gate.ts'
+import type { Client } from '../client/client.ts'
+import { type Clock, SYSTEM_CLOCK } from '../client/coordination/clock.ts'
+import { onAbort } from '../client/signals.ts'
+import type { Gate } from './gate.ts'
 
 export interface LeaseParts {
   readonly client: () => Pick<Client, 'grantLease' | 'keepLease' | 'revokeLease'>
   readonly ttlMs: number
   readonly clock: Clock
+  /** Keeps renewing through an outage of any length. */
+  readonly isPatient?: boolean
 }
 
 /** Answers may leave during this share of the TTL. The rest is a margin for clock drift. */
@@ -29,6 +29,7 @@ const PATIENCE_TTLS = 3
 
 const LEASE_ELECTIONS = 3
 const LEASE_MS_MIN = 3000
+const KEYS_TTL_MS = 30_000
 
 /** Returns a TTL that outlasts a normal election. */
 export function leaseMsFor(electionMs: number): number {
@@ -47,6 +48,20 @@ export class HostLease implements Gate {
     // All answers pass through this process, so none can leave once it is gone.
     const { lease } = await parts.client().grantLease(parts.ttlMs, { endsWithProcess: true })
     return new HostLease(lease, ageMs, parts)
+  }
+
+  /**
+   * Grants a lease for keys that must not outlive this process. When `signal` aborts, it is no
+   * longer renewed, and its keys stay until it expires or they get another lease.
+   */
+  static async forKeys(client: Client, signal?: AbortSignal): Promise<HostLease> {
+    const parts = { client: () => client, ttlMs: KEYS_TTL_MS, clock: SYSTEM_CLOCK, isPatient: true }
+    const lease = await HostLease.grant(parts)
+    onAbort(
+      lease.ended,
+      onAbort(signal, () => lease.#end.abort(signal?.reason)),
+    )
+    return lease
   }
 
   private constructor(id: number, ageMs: () => number, parts: LeaseParts) {
@@ -76,20 +91,25 @@ export class HostLease implements Gate {
     }
   }
 
+  /** Rejects when the lease has ended. */
+  lost(): Promise<never> {
+    return new Promise((_, reject) => onAbort(this.ended, () => reject(this.ended.reason)))
+  }
+
   /** Stops all answers for good, and then lets the other hosts take over. It never rejects. */
   async release(): Promise<void> {
     if (this.ended.aborted) return
-    const { client, ttlMs } = this.#parts
+    const { client, ttlMs, isPatient } = this.#parts
     this.#end.abort(new Error('this node has lost contact with the majority; use another node'))
     this.#wake()
     await client()
-      .revokeLease(this.id, { timeoutMs: ttlMs })
+      .revokeLease(this.id, isPatient ? {} : { timeoutMs: ttlMs })
       .catch(() => {})
   }
 
   async #keep(): Promise<void> {
-    const { client, ttlMs, clock } = this.#parts
-    while (!this.ended.aborted && this.#ageMs() < PATIENCE_TTLS * ttlMs) {
+    const { client, ttlMs, clock, isPatient } = this.#parts
+    while (!this.ended.aborted && (isPatient || this.#ageMs() < PATIENCE_TTLS * ttlMs)) {
       const ageMs = clock.measure()
       try {
         await client().keepLease(this.id, { timeoutMs: ttlMs, signal: this.ended })

@@ -4,7 +4,7 @@
  * encryption key is derived from the admin token.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto'
-import { decodeJson, encodeJson } from '../../base/json.ts'
+import { decodeJson, encodeJson } from '../base/json.ts'
 
 const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12

@@ -5,8 +5,8 @@
 import type { ServerResponse } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import type { Writable } from 'node:stream'
+import type { Gate } from '../gate.ts'
 import { type AnswerEvents, AnswerParser } from './answer-parser.ts'
-import type { Gate } from './gate.ts'
 import {
   type EditHeaders,
   ENDED,

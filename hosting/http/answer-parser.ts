@@ -3,7 +3,7 @@
  * whatever is unusual. Trailers are dropped.
  */
 import { MalformedError } from '../../protocol/bytes.ts'
-import { HEAD_BYTES_MAX } from '../http-server.ts'
+import { HEAD_BYTES_MAX } from './http-server.ts'
 import type { Head } from './pass-back.ts'
 
 export interface AnswerEvents {

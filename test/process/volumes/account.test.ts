@@ -3,12 +3,12 @@
 /** `run` under an ordinary account, in containers that boot systemd. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, raft } from '../../support/process/harness.ts'
+import { cleanUp } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { areInstalled } from '../etcd/programs.ts'
 import { Machine as Container } from '../unattended/machine.ts'
 import { hasOwnNetwork } from '../unattended/visitor.ts'
-import { failOver, type Machine, machinesOf, mayMount, primaryOf } from './lab.ts'
+import { failOver, type Machine, machinesOf, mayMount, primaryOf, tokenForRun } from './lab.ts'
 
 const contained = mayMount() && hasOwnNetwork() && areInstalled('systemd-nspawn') ? test : test.skip
 const containers: Container[] = []
@@ -28,8 +28,8 @@ async function boot(name: string): Promise<Container> {
 contained('the program has the id of the account, also after a takeover', async () => {
   const machines = await machinesOf(2, 1)
   const [{ node }] = machines as [Machine]
-  const { stdout } = await raft(`token --role write --data ${node.options.data}`.split(' '))
-  const access = `--connect ${(await node.url()).replace('http', 'ws')} --token=${stdout.trim()}`
+  const token = await tokenForRun(machines[0] as Machine)
+  const access = `--connect ${(await node.url()).replace('http', 'ws')} --token=${token}`
   for (const [at, machine] of machines.entries()) {
     const { host, port, target } = machine
     const container = await boot(`box${at}`)

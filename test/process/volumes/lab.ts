@@ -10,6 +10,7 @@ import { buildSync } from 'esbuild'
 import * as assert from 'uvu/assert'
 import { diagnose } from '../../../diagnosis/diagnosis.ts'
 import type { Step } from '../../../protocol/kv/transaction.ts'
+import { volumeGrantsOf } from '../../../protocol/volumes.ts'
 import { freePort } from '../../support/free-port.ts'
 import {
   agreed,
@@ -207,6 +208,12 @@ export async function ok(machine: Machine, line: string): Promise<string> {
   const { code, stdout, stderr } = await at(machine, line)
   assert.is(code, 0, `${line}: ${stdout}${stderr}`)
   return stdout
+}
+
+/** Adds a user with just the grants that `run` needs, and returns its token. */
+export async function tokenForRun(machine: Machine): Promise<string> {
+  const added = await ok(machine, `user add notes --json ${volumeGrantsOf('notes')}`)
+  return JSON.parse(added).token
 }
 
 export async function refused(

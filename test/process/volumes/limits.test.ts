@@ -7,7 +7,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, ROOT, Running, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
-import { failOver, type Machine, machinesOf, mayMount } from './lab.ts'
+import { failOver, type Machine, machinesOf, mayMount, tokenForRun } from './lab.ts'
 
 const mounted = mayMount() ? test : test.skip
 const asRoot = process.getuid?.() === 0 ? mounted : test.skip
@@ -97,14 +97,9 @@ mounted('an undo that does not fit says that the volume is unchanged', async () 
 })
 
 asRoot('an ordinary account mounts, and its program has its own id and no capability', async () => {
-  const [{ node }] = await two()
-  const { stdout: token } = await raft([
-    'token',
-    '--role',
-    'write',
-    '--data',
-    `${node.options.data}`,
-  ])
+  const [machine] = await two()
+  const { node } = machine
+  const token = await tokenForRun(machine)
   // That account may not be able to reach the checkout or Node, so both get a second path.
   const home = temporaryDirectory()
   mkdirSync(join(home, 'project'))
@@ -123,7 +118,7 @@ asRoot('an ordinary account mounts, and its program has its own id and no capabi
       const env = {
         HOME: home,
         RAFT_P2P_DATA_ROOT: home,
-        RAFT_P2P_TOKEN: token.trim(),
+        RAFT_P2P_TOKEN: token,
         RAFT_P2P_CONNECT: url.replace('http', 'ws'),
       }
       return new Running({ command, cwd: home, env })

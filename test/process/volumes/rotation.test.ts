@@ -85,7 +85,7 @@ for (const credential of ['--token', '--topic']) {
   mounted(`with a revoked ${credential}, run ends and says where to get a token`, async () => {
     const machines = await machinesOf(3, 1)
     const [first, second, third] = machines as [Machine, Machine, Machine]
-    const value = credential === '--topic' ? TOPIC : await command(first, 'token --role write')
+    const value = credential === '--topic' ? TOPIC : await command(first, 'token --role admin')
     await startAway(first, [`${credential}=${value}`])
     await primaryOf([first])
     await startAway(second, [`${credential}=${value}`])

@@ -4,6 +4,9 @@ import type { NodeStatus, VolumeStatus } from '../protocol/status.ts'
 import { durationText, type Finding, finding, listed, sizeText, step } from './finding.ts'
 
 const BEHIND_MS_MAX = 30_000
+const OPT_IN = step(
+  'Let more members run projects, with the flag --containers of `service install`',
+)
 
 export function volumeText(volume: VolumeStatus): string {
   const { name, primary, replicas, sizeBytes } = volume
@@ -14,6 +17,7 @@ export function volumeText(volume: VolumeStatus): string {
       `${machine}${behindMs > 0 ? ` (${durationText(behindMs)} behind)` : ''}`,
   )
   const parts = [
+    ...(volume.isStopped ? ['stopped'] : []),
     ...(sizeBytes === null ? [] : [sizeText(sizeBytes)]),
     primary === null ? 'no primary' : `primary ${primary}`,
     others.length === 0 ? 'no replica' : `replica${others.length > 1 ? 's' : ''} ${listed(others)}`,
@@ -30,19 +34,26 @@ export function volumeFindings({
 }: NodeStatus): Finding[] {
   if (isDrill || leaderId === null) return []
   return volumes.flatMap((one) => [
-    ...machineFindings(one, members.length > 1),
-    ...failureFindings(one),
+    ...(one.isStopped
+      ? []
+      : [...machineFindings(one, members.length > 1), ...failureFindings(one)]),
+    ...unfitFindings(one),
     ...lagFindings(one),
     ...strayFindings(one),
   ])
 }
 
-function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: boolean): Finding[] {
+function machineFindings(
+  { name, primary, replicas, isProject }: VolumeStatus,
+  hasOthers: boolean,
+): Finding[] {
   const count = replicas.length + Number(primary !== null)
   if (count > 1) return []
   if (count === 0) {
     const steps = [
-      step('Start the program again on its machines, with the same line as before'),
+      isProject
+        ? OPT_IN
+        : step('Start the program again on its machines, with the same line as before'),
       step('Or, if you no longer need its files, remove it', onCluster(`volumes remove ${name}`)),
     ]
     const problem = `No machine runs the program of the volume ${name}.`
@@ -53,7 +64,9 @@ function machineFindings({ name, primary, replicas }: VolumeStatus, hasOthers: b
       subject: name,
       severity: hasOthers ? 'warning' : 'notice',
       problem: `Only ${primary ?? replicas[0]?.machine} runs the volume ${name}, so no machine can take over.`,
-      steps: [step('Start the program on another machine too, with the same line')],
+      steps: [
+        isProject ? OPT_IN : step('Start the program on another machine too, with the same line'),
+      ],
     }),
   ]
 }
@@ -62,7 +75,7 @@ function failureFindings({ name, failures }: VolumeStatus): Finding[] {
   if (failures.length === 0) return []
   const causes = failures.map(({ machine, failure }) => `On ${machine}, ${failure}.`)
   const steps = [
-    step('Read its output on that machine'),
+    step('Read its output', onCluster(`functions logs ${name}`)),
     step(
       'If its files are at fault, see what an undo would do',
       onCluster(`undo volume ${name} --dry-run`),
@@ -70,6 +83,16 @@ function failureFindings({ name, failures }: VolumeStatus): Finding[] {
   ]
   const problem = `The program of the volume ${name} keeps failing. ${causes.join(' ')}`
   return [finding('volume-failing', { subject: name, problem, steps })]
+}
+
+function unfitFindings({ name, unfit = [] }: VolumeStatus): Finding[] {
+  if (unfit.length === 0) return []
+  const causes = unfit.map(({ machine, reason }) => `On ${machine}, ${reason}.`)
+  const problem = `Not every member that runs containers is a replica of the project ${name}. ${causes.join(' ')}`
+  const steps = [
+    step('Remove the cause on that machine, or change the project and deploy it again'),
+  ]
+  return [finding('project-unfit', { subject: name, problem, steps })]
 }
 
 function lagFindings({ name, replicas }: VolumeStatus): Finding[] {

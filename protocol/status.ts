@@ -336,6 +336,12 @@ export interface VolumeStatus {
   readonly failures: readonly { readonly machine: string; readonly failure: string }[]
   /** For each machine, a file that another process has put into the folder, outside the volume. */
   readonly strays?: readonly { readonly machine: string; readonly path: string }[]
+  /** The members that cannot run a project, and so are no replicas. */
+  readonly unfit?: readonly { readonly machine: string; readonly reason: string }[]
+  /** Set if it holds the data of a project. */
+  readonly isProject?: true
+  /** Set after `functions stop`. */
+  readonly isStopped?: true
 }
 
 /** A host name that the nodes with `--https` serve. */

@@ -5,6 +5,7 @@
 import { decodeJson } from '../base/json.ts'
 import {
   type Checked,
+  flag,
   hex,
   integer,
   listOf,
@@ -26,6 +27,8 @@ const isSettings = objectOf({
   /** The ports on which every machine listens. */
   ports: PORTS,
   fsync: (value): value is 'cluster' | 'local' => value === 'cluster' || value === 'local',
+  /** Set if the volume holds the data of a project, and no `run` may use it. */
+  isProject: optional(flag),
 })
 /** The flags of `run` that must be the same on all machines. */
 export type VolumeSettings = Checked<typeof isSettings>
@@ -71,6 +74,10 @@ const isRunner = objectOf({
   failure: optional(text(PROBLEM_CHARS_MAX)),
   /** An entry that another process has made in the folder, outside the volume. */
   stray: optional(text(PROBLEM_CHARS_MAX)),
+  /** Why the machine cannot run the program, and so is no replica. */
+  unfit: optional(text(PROBLEM_CHARS_MAX)),
+  /** The revision of the key `stopped`, once the primary has obeyed it. */
+  stoppedAt: optional(integer(0)),
 })
 /** What each `run` says about itself, in a key with its own lease. */
 export type RunnerRecord = Checked<typeof isRunner>
@@ -122,19 +129,21 @@ export function runnersOf(items: Iterable<StoredKey>): Map<string, RunnerRecord>
 }
 
 export function volumeStatusOf(
-  { name, storedBytes }: Pick<VolumeStatus, 'name' | 'storedBytes'>,
+  given: Pick<VolumeStatus, 'name' | 'storedBytes' | 'isProject' | 'isStopped'>,
   primary: PrimaryRecord | null,
   runners: ReadonlyMap<string, RunnerRecord>,
 ): VolumeStatus {
   const own = runners.get(primary?.runner ?? '')
-  const replicas = [...runners.values()].filter((one) => one !== own)
+  const replicas = [...runners.values()].filter((one) => one !== own && one.unfit === undefined)
+  const unfit = [...runners.values()].flatMap(({ machine, unfit: reason }) =>
+    reason === undefined ? [] : { machine, reason },
+  )
   const sizeBytes = [own, ...replicas].find((one) => one?.sizeBytes !== undefined)?.sizeBytes
   const strays = [...runners.values()].flatMap(({ machine, stray }) =>
     stray === undefined ? [] : { machine, path: stray },
   )
   return {
-    name,
-    storedBytes,
+    ...given,
     sizeBytes: sizeBytes ?? null,
     primary: primary?.runner === undefined ? null : primary.machine,
     ports: primary?.ports ?? [],
@@ -145,5 +154,6 @@ export function volumeStatusOf(
       failure === undefined ? [] : { machine, failure },
     ),
     ...(strays.length > 0 && { strays }),
+    ...(unfit.length > 0 && { unfit }),
   }
 }

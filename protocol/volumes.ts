@@ -25,7 +25,10 @@ export const ownKeysText = (name: string): Text =>
   advice`this would change keys that hold the volume ${name}, which only its primary may. To remove the volume: ${onCluster(`volumes remove ${name}`)}`
 
 export type VolumeKeys = Readonly<
-  Record<'base' | 'primary' | 'step' | 'next' | 'importing' | 'runners' | 'log', string>
+  Record<
+    'base' | 'primary' | 'step' | 'next' | 'importing' | 'stopped' | 'output' | 'runners' | 'log',
+    string
+  >
 >
 
 export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
@@ -36,6 +39,8 @@ export function volumeKeysOf(name: string, generation = 0): VolumeKeys {
     step: `${prefix}step`,
     next: `${prefix}next`,
     importing: `${prefix}importing`,
+    stopped: `${prefix}stopped`,
+    output: `${prefix}output/`,
     runners: `${prefix}runners/`,
     log: `${prefix}log${generation === 0 ? '' : `-${generation}`}/`,
   }
@@ -62,11 +67,16 @@ export function volumeKeyOf(key: Uint8Array): { name: string; role: VolumeKeyRol
 export const isVolumeFile = (key: string): boolean =>
   /^(?:log|packs|manifests)\/\d+-[0-9a-f]{12}$/.test(key)
 
+/** The first data of a project waits in such files until its primary has unpacked them. */
+export const SEEDS_PREFIX = 'seeds/'
+
 /** A client with a token offers this WebSocket subprotocol to get a link for those connections. */
 export const VOLUME_LINK_PROTOCOL = 'raft-p2p.volume-link'
 /** The service that begins the stream of such a connection, as in proxy.ts. A `Route` follows. */
 export const VOLUME_SERVICE = 'volume'
 export const ROUTE_BYTES = 480
+/** A route to this port leads to the primary itself, for `exec`. */
+export const COMMAND_PORT = 0
 
 /** A caller that has come through a domain, or through a `raft-p2p proxy` with this S3 port. */
 export type Visitor = { readonly address: string } & (

@@ -1,4 +1,5 @@
 /** What a node knows of the volumes, from its own copy of their keys. */
+import { decodeRecordText, isProjectIn, keyOf } from '../functions/store/record.ts'
 import type { Feature } from '../node/features.ts'
 import type { Runtime } from '../node/runtime/runtime.ts'
 import { toBytes } from '../protocol/kv/transaction.ts'
@@ -29,8 +30,10 @@ export class NodeVolumes implements Feature {
     return this.#runtime.readiness().ready && !this.names.includes(name)
   }
 
+  /** Whether the hosts of apps serve this name. They do not serve a project. */
   hasApp(name: string): boolean {
-    return this.#item(`functions/${name}`) !== null
+    const item = this.#item(keyOf(name))
+    return item !== null && !isProjectIn(decodeRecordText(item.value))
   }
 
   primaryOf(name: string): PrimaryRecord | null {
@@ -41,17 +44,24 @@ export class NodeVolumes implements Feature {
   status(): Pick<NodeStatus, 'volumes'> {
     const volumes = this.#buckets().map((one) => {
       const runners = runnersOf(this.#itemsUnder(volumeKeysOf(one.name).runners))
-      return volumeStatusOf(one, this.primaryOf(one.name), runners)
+      const isStopped = this.#item(volumeKeysOf(one.name).stopped) !== null
+      return volumeStatusOf(
+        { ...one, ...(isStopped && { isStopped }) },
+        this.primaryOf(one.name),
+        runners,
+      )
     })
     return volumes.length === 0 ? {} : { volumes }
   }
 
-  #buckets(): { name: string; storedBytes: number }[] {
+  #buckets(): { name: string; storedBytes: number; isProject?: true }[] {
     const buckets = this.#runtime.replica?.keyHistory?.catalog?.buckets(VOLUME_BUCKET_PREFIX) ?? []
     return buckets.flatMap((bucket) => {
       const name = bucket.name.slice(VOLUME_BUCKET_PREFIX.length)
-      const base = this.#item(volumeKeysOf(name).base)
-      return base && decodeBase(base.value) ? { name, storedBytes: bucket.bytes ?? 0 } : []
+      const item = this.#item(volumeKeysOf(name).base)
+      const base = item && decodeBase(item.value)
+      const isProject = base?.settings?.isProject
+      return base ? { name, storedBytes: bucket.bytes ?? 0, ...(isProject && { isProject }) } : []
     })
   }
 

@@ -42,16 +42,17 @@ export function holding<T>(
   })
 }
 
-/** Resolves when another than this `run` is to be the primary, or the signal has aborted. */
-export async function untilAskedToYield(
-  { client, keys }: VolumeStore,
-  runner: string,
+/** Resolves when the key has another value than `unless`, or the signal has aborted. */
+export async function untilPut(
+  { client }: VolumeStore,
+  key: string,
   signal: AbortSignal,
+  unless?: string,
 ): Promise<void> {
   for (; !signal.aborted; await SYSTEM_CLOCK.wait(10 * POLL_MS, signal)) {
     try {
-      for await (const event of client.watch({ key: keys.next }, { initial: true, signal }))
-        if (event.type === 'put' && `${Buffer.from(event.value)}` !== runner) return
+      for await (const event of client.watch({ key }, { initial: true, signal }))
+        if (event.type === 'put' && `${Buffer.from(event.value)}` !== unless) return
     } catch {
       // The watch begins again.
     }

@@ -14,10 +14,9 @@ import { cutOff, spliceHalfOpen } from '../base/streams.ts'
 import { onAbort } from '../client/signals.ts'
 import { gated } from '../hosting/gate.ts'
 import { type PrimaryRecord, primaryOf } from '../protocol/volume-records.ts'
-import type { Route } from '../protocol/volumes.ts'
+import { COMMAND_PORT, type Route } from '../protocol/volumes.ts'
 import type { Primary } from './primary.ts'
 import type { VolumeStore } from './store.ts'
-import { listeners } from './targets.ts'
 import { Visitors } from './visitors.ts'
 
 /** A new connection waits this long for a primary whose program listens. */
@@ -26,12 +25,11 @@ const RETRY_MS = 50
 const ANNOUNCE_MS = 100
 /** After the program has ended, its last answers get this long to leave. */
 const DRAIN_MS_MAX = 2000
-const EXPOSURE_CHECK_MS = 5000
 
 export interface PortMapping {
   readonly host: string
   readonly listen: number
-  /** The port on loopback at which the program listens. */
+  /** The port at which the program listens. */
   readonly target: number
 }
 
@@ -50,15 +48,18 @@ export interface Links {
 export type Joiner = (caller: Duplex) => void
 
 export interface PortsParts {
-  readonly mappings: readonly PortMapping[]
   readonly store: VolumeStore
   readonly links: Links
-  readonly say: (line: string) => void
+  /** Names the cause of the ports in a message. */
+  readonly neededBy: string
+  /** Takes the connections for COMMAND_PORT. */
+  readonly commands?: (primary: Primary) => Joiner
 }
 
 export class Ports {
   readonly #parts: PortsParts
-  readonly #servers: Server[] = []
+  readonly #servers = new Map<string, Server>()
+  #mappings: readonly PortMapping[] = []
   readonly #callers = new Set<Duplex>()
   /** The callers that are joined to this machine's program, or to another primary's. */
   readonly #local = new Set<Duplex>()
@@ -70,44 +71,50 @@ export class Ports {
 
   constructor(parts: PortsParts) {
     this.#parts = parts
+    void this.#followPrimary()
   }
 
-  async listen(): Promise<void> {
-    for (const { host, listen: port } of this.#parts.mappings) {
+  /** Listens on these ports, and no longer on others. If one fails, the rest still listen. */
+  async listen(mappings: readonly PortMapping[]): Promise<void> {
+    this.#mappings = mappings
+    const wanted = new Map(mappings.map((one) => [`${one.host}:${one.listen}`, one]))
+    for (const [address, server] of this.#servers)
+      if (!wanted.has(address) && this.#servers.delete(address)) server.close()
+    let failure: CommandError | undefined
+    for (const [address, { host, listen: port }] of wanted) {
+      if (this.#servers.has(address)) continue
       const options = { noDelay: true, allowHalfOpen: true, keepAlive: true }
       const server = createServer(options, (caller) => void this.#pass(caller, port))
-      this.#servers.push(server)
-      await once(server.listen({ host, port, exclusive: true }), 'listening').catch((error) => {
-        throw new CommandError(
-          'io',
-          `--port needs ${host}:${port}, but cannot listen there: ${error.message}`,
+      try {
+        await once(server.listen({ host, port, exclusive: true }), 'listening')
+        this.#servers.set(
+          address,
+          server.on('error', () => {}),
         )
-      })
-      server.on('error', () => {})
+      } catch (error) {
+        const what = `${this.#parts.neededBy} needs ${address}, but cannot listen there`
+        failure ??= new CommandError('io', `${what}: ${(error as Error).message}`)
+      }
     }
-    void this.#followPrimary()
+    if (failure !== undefined) throw failure
   }
 
   /** Returns the function to call when the program has ended for good. */
   serve(primary: Primary): () => Promise<void> {
     const { term } = primary
     this.#primary = primary
-    const ports = [...new Set(this.#parts.mappings.map(({ listen }) => listen))]
-    let announced: string | undefined
+    let announced = ''
     const announce = (): void => {
+      const ports = [...new Set(this.#mappings.map(({ listen }) => listen))]
       const nodeKey = this.#parts.links.offer(term.number, (route) => this.#toProgram(route))
-      if (nodeKey !== undefined && nodeKey !== announced)
+      if (nodeKey !== undefined && `${nodeKey} ${ports}` !== announced)
         term.announce(nodeKey, ports).catch(() => {})
-      announced = nodeKey
+      announced = `${nodeKey} ${ports}`
     }
     announce()
-    const exposed = new Set<number>()
-    const timers = [
-      setInterval(announce, ANNOUNCE_MS),
-      setInterval(() => void this.#warnIfExposed(exposed), EXPOSURE_CHECK_MS),
-    ]
+    const timer = setInterval(announce, ANNOUNCE_MS)
     onAbort(term.ended, () => {
-      for (const timer of timers) clearInterval(timer)
+      clearInterval(timer)
       this.#primary = null
       for (const caller of this.#local) cutOff(caller)
     })
@@ -121,7 +128,7 @@ export class Ports {
   close(): void {
     this.#closed.abort()
     this.#visitors.close()
-    for (const server of this.#servers) server.close()
+    for (const server of this.#servers.values()) server.close()
     for (const caller of this.#callers) cutOff(caller)
   }
 
@@ -149,7 +156,9 @@ export class Ports {
 
   async #toProgram({ port, visitor }: Pick<Route, 'port' | 'visitor'>): Promise<Joiner | null> {
     const primary = this.#primary
-    const target = this.#parts.mappings.find(({ listen }) => listen === port)?.target
+    if (port === COMMAND_PORT && visitor === undefined)
+      return (primary && this.#parts.commands?.(primary)) ?? null
+    const target = this.#mappings.find(({ listen }) => listen === port)?.target
     const dialled = target === undefined ? null : await primary?.targets?.dial(target)
     if (!dialled || primary === null) return null
     const program =
@@ -179,17 +188,6 @@ export class Ports {
       } catch {
         await sleep(10 * RETRY_MS, null, { signal }).catch(() => {})
       }
-    }
-  }
-
-  async #warnIfExposed(warned: Set<number>): Promise<void> {
-    for (const { port, isPublic } of await listeners()) {
-      if (!isPublic || warned.has(port)) continue
-      if (!this.#parts.mappings.some(({ target }) => target === port)) continue
-      warned.add(port)
-      this.#parts.say(
-        `warning: the program listens on port ${port} of a public address. Answers from there do not wait until their writes are stored, so let it listen on 127.0.0.1`,
-      )
     }
   }
 }

@@ -1,47 +1,35 @@
 /** Runs the program on the volume for one term. */
+import { hostname } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { onAbort } from '../client/signals.ts'
-import { durationText } from '../diagnosis/finding.ts'
+import { linkedSignal, onAbort } from '../client/signals.ts'
 import type { Gate } from '../hosting/gate.ts'
 import type { VolumeSettings } from '../protocol/volume-records.ts'
 import type { LocalCopy } from './copy/local-copy.ts'
 import { FileSystem } from './fuse/file-system.ts'
+import { untilPut } from './handover.ts'
+import type { Launcher, RunEnd, Targets } from './launcher.ts'
 import { LogWriter } from './log/log-writer.ts'
 import { type LogLimits, Upkeep } from './log/upkeep.ts'
-import type { Covers } from './program/covers.ts'
-import { Program } from './program/program.ts'
+import { OutputWriter } from './output.ts'
+import type { Runner } from './runner.ts'
 import { matcherOf } from './settings.ts'
 import type { BaseRecord } from './store.ts'
-import { OwnTargets, reserveTargets } from './targets.ts'
 import type { Term } from './term.ts'
 
 /** After this many failures in a row, another machine gets its turn. */
 const FAILURES_MAX = 3
 /** A failure after this time counts as the first one. */
 const STEADY_MS = 30_000
-/** A program that does not handle SIGTERM ends with 143. */
-const STOPPED_CODES = [0, 143]
 const RESTART_MS = 500
 /** How long a stop waits for the cluster to take the last changes. */
 const LAST_CHANGES_MS_MAX = 30_000
-/** A stop that takes longer than this is announced. */
-const QUIET_STOP_MS = 5000
 
 export interface PrimaryParts {
-  readonly command: readonly string[]
-  readonly folder: string
-  readonly env: NodeJS.ProcessEnv
-  /** The ports at which the program listens. */
-  readonly targets: readonly number[]
+  readonly launcher: Launcher
   readonly settings: VolumeSettings
-  /** Returns what the program must not see of this machine, at each of its starts. */
-  readonly covers: () => Promise<Covers>
-  /** The time from SIGTERM to SIGKILL. */
-  readonly stopMs: number
   readonly limits: LogLimits
   readonly say: (line: string) => void
-  /** Takes why the program keeps failing, or null once it runs steadily. */
-  readonly noteFailure: (text: string | null) => void
+  readonly runner: Pick<Runner, 'noteFailure' | 'stoppedAt'>
   /** Aborts when the program is to stop. */
   readonly stop: AbortSignal
 }
@@ -51,7 +39,7 @@ export interface PrimaryParts {
  * changes are stored. So they are after `cut short`, but the program has not stopped well. After
  * `deposed` some may not be, but no answer has depended on those.
  */
-export type TermEnd = 'finished' | 'cut short' | 'failing' | 'deposed'
+export type TermEnd = 'finished' | 'cut short' | 'failing' | 'unfit' | 'deposed'
 
 export class Primary {
   readonly term: Term
@@ -61,9 +49,8 @@ export class Primary {
    */
   readonly gate: Gate
   /** Set while the program is to get new connections. */
-  targets: OwnTargets | null = null
-  #program: Program | null = null
-  #isCutShort = false
+  targets: Targets | null = null
+  readonly #output: OutputWriter
   readonly #parts: PrimaryParts
   readonly #log: LogWriter
   readonly #upkeep: Upkeep
@@ -75,6 +62,7 @@ export class Primary {
     this.term = term
     this.#parts = parts
     this.#log = log
+    this.#output = new OutputWriter(term, hostname())
     const upkeep = new Upkeep({ term, copy, log, say: parts.say }, base, parts.limits)
     this.#upkeep = upkeep
     let hasWarned = false
@@ -103,33 +91,25 @@ export class Primary {
     }
   }
 
-  /** Passes a signal to the program's main process. */
-  signal(name: NodeJS.Signals): void {
-    this.#program?.signal(name)
-  }
-
   /** The caller must end the term afterwards. */
   async run(): Promise<TermEnd> {
     const { term } = this
-    const { stop, stopMs } = this.#parts
+    const { stop, launcher } = this.#parts
     for (const entry of await term.persist((signal) => term.store.log(signal)))
       this.#upkeep.note(entry)
     this.#upkeep.run().catch((error) => this.#fail(error))
     const timers: NodeJS.Timeout[] = []
     const giveUpIn = (ms: number): void =>
       void timers.push(setTimeout(() => void term.lease.release(), ms))
-    const forget = onAbort(stop, () => {
-      this.targets = null
-      // This also frees a program that is blocked because the cluster takes no writes.
-      giveUpIn(stopMs + LAST_CHANGES_MS_MAX)
-    })
+    // This also frees a program that is blocked because the cluster takes no writes.
+    const forget = onAbort(stop, () => giveUpIn(launcher.stopMs + LAST_CHANGES_MS_MAX))
     try {
       const end = await this.#keepRunning()
       forget()
       const forgetLast = onAbort(stop, () => giveUpIn(LAST_CHANGES_MS_MAX))
       const stored = this.#log
         .stored()
-        .then(() => this.#upkeep.repair)
+        .then(() => Promise.all([this.#upkeep.repair, this.#output.flush()]))
         .finally(forgetLast)
       return await stored.then(
         () => (term.ended.aborted ? 'deposed' : end),
@@ -144,64 +124,74 @@ export class Primary {
   }
 
   async #keepRunning(): Promise<TermEnd> {
-    const { stop, say, targets, noteFailure } = this.#parts
+    const { stop, say, runner } = this.#parts
     const isOver = (): boolean => stop.aborted || this.term.ended.aborted
     for (let failures = 0; !isOver(); await sleep(RESTART_MS)) {
-      const startMs = performance.now()
-      const { problem, release } = await reserveTargets(targets)
-      const code = problem === null ? await this.#runOnce().finally(release) : null
-      if (isOver() || code === 0) break
-      failures = performance.now() - startMs > STEADY_MS ? 1 : failures + 1
-      const how = code === null ? 'was killed' : `has ended with exit code ${code}`
-      say(problem ?? `the program ${how}${failures < FAILURES_MAX ? ', and is started again' : ''}`)
+      if (await this.#isStopped()) continue
+      const end = await this.#runOnce()
+      if (end.is === 'again') continue
+      if (end.is !== 'failed' && end.is !== 'unstarted') return end.is
+      if (isOver()) break
+      failures = end.is === 'failed' && end.wellMs > STEADY_MS ? 1 : failures + 1
+      const next = failures < FAILURES_MAX ? ', and is started again' : ''
+      say(end.is === 'failed' ? `the program ${end.how}${next}` : end.problem)
       if (failures < FAILURES_MAX) continue
-      noteFailure(problem ?? `it ${how}`)
+      runner.noteFailure(end.is === 'failed' ? `it ${end.how}` : end.problem)
       return 'failing'
     }
-    return this.#isCutShort ? 'cut short' : 'finished'
+    return 'finished'
   }
 
-  async #runOnce(): Promise<number | null> {
-    const { command, folder, env, stop, stopMs, settings, say } = this.#parts
-    const covers = await this.#parts.covers()
-    if (stop.aborted || this.term.ended.aborted) return null
-    const program = new Program({
-      command,
-      folder,
-      env,
-      covers,
-      synced: settings.fsync === 'local' ? null : this.gate,
-      files: this.#files,
-      room: () => this.#log.room(),
-      onFailure: (error) => this.#fail(error),
-    })
-    this.#program = program
-    this.targets = new OwnTargets(program.processes, say)
-    const timers = [setTimeout(() => this.#parts.noteFailure(null), STEADY_MS)]
-    let isKilled = false
-    const kill = (): void => {
-      isKilled = true
-      say(`the program has not stopped within ${durationText(stopMs)}, and is killed`)
-      program.kill()
-    }
-    const listeners = [
-      onAbort(stop, () => {
-        program.stop()
-        const waiting = `waiting up to ${durationText(stopMs)} for the program to stop`
-        timers.push(setTimeout(kill, stopMs), setTimeout(say, QUIET_STOP_MS, waiting))
-      }),
-      onAbort(this.term.ended, () => program.kill()),
-    ]
+  /** Whether the program must not start now, as after `functions stop` (stopping.ts). */
+  async #isStopped(): Promise<boolean> {
+    const { runner, say, stop } = this.#parts
+    const { client, keys } = this.term.store
+    const asking = linkedSignal(stop, this.term.ended)
     try {
-      const code = await program.ended
-      const hasFailed = stop.aborted && code !== null && !STOPPED_CODES.includes(code)
-      if (hasFailed) say(`the program has ended with exit code ${code} while it stopped`)
-      this.#isCutShort = isKilled || hasFailed
-      return code
+      const item = await client.getItem(keys.stopped, { signal: asking.signal })
+      if (item !== null) await this.#log.stored()
+      if (item !== null && runner.stoppedAt === undefined) say('the program is stopped on purpose')
+      if (item !== null) runner.noteFailure(null)
+      runner.stoppedAt = item?.revision
+      return item !== null
+    } catch {
+      return true
     } finally {
-      this.#program = this.targets = null
-      for (const timer of timers) clearTimeout(timer)
-      for (const forget of listeners) forget()
+      asking.abort()
+    }
+  }
+
+  async #runOnce(): Promise<RunEnd> {
+    const { launcher, settings, runner, stop } = this.#parts
+    const { term, gate } = this
+    const ending = linkedSignal(stop)
+    let steady: NodeJS.Timeout | undefined
+    onAbort(ending.signal, () => {
+      this.targets = null
+      clearTimeout(steady)
+    })
+    void untilPut(term.store, term.store.keys.stopped, ending.signal).then(() => ending.abort())
+    try {
+      const end = await launcher.run({
+        term,
+        gate,
+        stop: ending.signal,
+        session: {
+          synced: settings.fsync === 'local' ? null : gate,
+          files: this.#files,
+          room: () => this.#log.room(),
+          onFailure: (error) => this.#fail(error),
+        },
+        serve: (targets) => {
+          if (ending.signal.aborted) return
+          this.targets = targets
+          steady = setTimeout(() => runner.noteFailure(null), STEADY_MS)
+        },
+        print: (line) => this.#output.add(line),
+      })
+      return ending.signal.aborted && !stop.aborted ? { is: 'again' } : end
+    } finally {
+      ending.abort()
     }
   }
 

@@ -2,12 +2,14 @@
  * Tells the cluster that this `run` exists, and how current its copy is. `status` shows that. The
  * key is written only when its value changes, so an idle volume adds nothing to the log.
  */
+
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { SYSTEM_CLOCK } from '../client/coordination/clock.ts'
 import { HostLease } from '../hosting/lease.ts'
 import { PROBLEM_CHARS_MAX, type RunnerRecord } from '../protocol/volume-records.ts'
 import type { LocalCopy } from './copy/local-copy.ts'
+import type { Launcher } from './launcher.ts'
 import type { VolumeStore } from './store.ts'
 
 const REPORT_MS = 2000
@@ -28,6 +30,8 @@ export class Runner {
   problem: string | undefined
   /** As in `RunnerRecord`. */
   stray: string | undefined
+  stoppedAt: number | undefined
+  readonly #launcher: Pick<Launcher, 'unfit'>
   readonly #store: VolumeStore
   readonly #ttlMs: number
   #failure: { readonly text: string; readonly ageMs: () => number } | null = null
@@ -37,7 +41,8 @@ export class Runner {
   #lease: HostLease | null = null
   #written = ''
 
-  constructor(store: VolumeStore, ttlMs: number) {
+  constructor(store: VolumeStore, ttlMs: number, launcher: Pick<Launcher, 'unfit'>) {
+    this.#launcher = launcher
     this.#store = store
     this.#ttlMs = Math.max(TTL_MS_MIN, ttlMs)
   }
@@ -50,6 +55,7 @@ export class Runner {
   /** Begins a round, in which the copy is restored first. */
   reset(): void {
     this.copy = null
+    this.stoppedAt = undefined
     this.revision = () => 0
     this.#written = ''
   }
@@ -91,12 +97,15 @@ export class Runner {
     this.#lacking = this.#lacking.filter((one) => one.revision > this.revision())
     const behindMs = this.#lacking[0]?.ageMs() ?? 0
     const failure = this.#failure && this.#failure.ageMs() < FAILURE_MS ? this.#failure.text : null
+    const { unfit } = this.#launcher
     return {
       machine: hostname(),
       behindMs: behindMs - (behindMs % BEHIND_STEP_MS),
       ...(this.copy && { sizeBytes: this.#sizeOf(this.copy, revision) }),
       ...(this.problem && { problem: this.problem.slice(0, PROBLEM_CHARS_MAX) }),
       ...(this.stray && { stray: this.stray.slice(-PROBLEM_CHARS_MAX) }),
+      ...(unfit && { unfit: unfit.slice(0, PROBLEM_CHARS_MAX) }),
+      ...(this.stoppedAt && { stoppedAt: this.stoppedAt }),
       ...(failure && { failure: failure.slice(0, PROBLEM_CHARS_MAX) }),
     }
   }

@@ -37,6 +37,12 @@ function identityOf({ local, ports, fsync }: VolumeSettings): string {
 }
 
 export function requireSettings(name: string, { settings }: BaseRecord, own: VolumeSettings): void {
+  if (Boolean(settings?.isProject) !== Boolean(own.isProject))
+    throw new CommandError(
+      'not-empty',
+      `the volume ${name} belongs to ${own.isProject ? 'a program of `run`' : 'a project'}`,
+      'Choose another name',
+    )
   if (settings === undefined || identityOf(settings) === identityOf(own)) return
   throw refusal(
     name,

@@ -20,6 +20,7 @@ import {
 } from '../protocol/volume-records.ts'
 import {
   isVolumeFile,
+  SEEDS_PREFIX,
   SEQUENCE_DIGITS,
   type VolumeKeys,
   volumeBucketOf,
@@ -150,7 +151,8 @@ export class VolumeStore {
     const volumes = new VolumeFinder()
     for await (const item of client.listBytes(prefix, { signal })) {
       const key = `${Buffer.from(item.key)}`
-      if (key === keys.importing || volumes.take(item) !== null) continue
+      if (key === keys.importing || volumes.take(item) !== null || volumes.names.has(name)) continue
+      if (replacesLog && (key === keys.stopped || key.startsWith(keys.output))) continue
       if (item.lease !== 0 && !isSharedLease(item.lease)) continue
       const isLog = volumeKeyOf(item.key)?.role === 'log'
       // An interrupted undo leaves a log of a later generation, which no new volume reads.
@@ -170,7 +172,7 @@ export class VolumeStore {
     const { client, bucket } = this
     try {
       for await (const { key } of client.files.list(bucket, { signal })) {
-        if (isVolumeFile(key)) continue
+        if (isVolumeFile(key) || key.startsWith(SEEDS_PREFIX)) continue
         throw new CommandError(
           'not-empty',
           `a new volume needs the bucket ${bucket} for itself, but that has the file ${key}`,

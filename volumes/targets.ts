@@ -7,6 +7,7 @@ import { readlinkSync } from 'node:fs'
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Dialled, Targets } from './launcher.ts'
 
 const HOSTS = ['127.0.0.1', '::1']
 /** As /proc/net writes them: 127.0.0.1, ::1 and the wildcards, and then all of loopback. */
@@ -69,13 +70,6 @@ export async function reserveTargets(
   return { problem: null, release }
 }
 
-/** A connection to the program. */
-export interface Dialled {
-  readonly socket: Socket
-  /** Whether the listener that has taken it is still the program's. */
-  readonly isOwn: () => boolean
-}
-
 interface OwnListener {
   /** The descriptor that holds it, under /proc. */
   readonly link: string
@@ -84,7 +78,7 @@ interface OwnListener {
 }
 
 /** Connects only to the listeners of one start of the program. */
-export class OwnTargets {
+export class OwnTargets implements Targets {
   readonly #processes: string
   readonly #say: (line: string) => void
   readonly #known = new Map<number, OwnListener>()
@@ -97,7 +91,6 @@ export class OwnTargets {
     this.#say = say
   }
 
-  /** Returns null unless the program listens there, and nobody else does. */
   async dial(port: number): Promise<Dialled | null> {
     const known = this.#known.get(port)
     const own = known !== undefined && holds(known) ? known : await this.#sharedSearch(port)
@@ -176,7 +169,7 @@ function holds({ link, name }: OwnListener): boolean {
   }
 }
 
-function dial(host: string, port: number): Promise<Socket | null> {
+export function dial(host: string, port: number): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, noDelay: true, allowHalfOpen: true })
     socket.once('connect', () => resolve(socket)).on('error', () => resolve(null))

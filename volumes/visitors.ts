@@ -17,7 +17,7 @@ import { refuse } from '../hosting/http/pass-back.ts'
 import { hostNameOf } from '../objects/s3/host-style.ts'
 import { FOREIGN_PAGE, isFromForeignPage, USUAL_S3_PORTS } from '../protocol/proxy.ts'
 import type { Visitor } from '../protocol/volumes.ts'
-import type { Dialled } from './targets.ts'
+import type { Dialled } from './launcher.ts'
 
 /** Programs believe these headers if they come from their proxy, so a visitor must not set them. */
 const DROPPED = [

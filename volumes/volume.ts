@@ -7,19 +7,16 @@ import { CommandError } from '../base/command-error.ts'
 import { isTransient } from '../client/retry.ts'
 import { linkedSignal, onAbort } from '../client/signals.ts'
 import { TOKEN_EXPIRED } from '../node/gateway/access/access.ts'
-import { LocalCopy } from './copy/local-copy.ts'
+import type { LocalCopy } from './copy/local-copy.ts'
 import type { VolumeFolder } from './folder.ts'
-import { FileSystem } from './fuse/file-system.ts'
-import { untilAskedToYield } from './handover.ts'
+import { untilPut } from './handover.ts'
 import { writeBase } from './log/base-writer.ts'
 import { LogReader } from './log/log-reader.ts'
 import { Primary, type PrimaryParts, type TermEnd } from './primary.ts'
-import { Program } from './program/program.ts'
 import { Restorer } from './restorer.ts'
 import { Runner } from './runner.ts'
 import { adoptSettings, matcherOf, requireSettings } from './settings.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
-import { reserveTargets } from './targets.ts'
 import { Term } from './term.ts'
 
 const RETRY_MS = { first: 200, max: 10_000 }
@@ -40,7 +37,7 @@ const FINAL = ['unauthorised', 'wrong-cluster', 'closed']
  */
 const isRotation = (error: unknown): boolean => (error as Error).message === TOKEN_EXPIRED
 
-export interface VolumeParts extends Omit<PrimaryParts, 'folder' | 'noteFailure'> {
+export interface VolumeParts extends Omit<PrimaryParts, 'runner'> {
   readonly keepsLinks: boolean
   readonly clusterId: string
   readonly store: VolumeStore
@@ -64,7 +61,7 @@ export class Volume {
   constructor(parts: VolumeParts) {
     this.#ending = linkedSignal(parts.stop)
     this.#parts = { ...parts, stop: this.#ending.signal }
-    this.#runner = new Runner(parts.store, parts.ttlMs)
+    this.#runner = new Runner(parts.store, parts.ttlMs, parts.launcher)
     this.#restorer = new Restorer(parts.store, parts.folder, parts.clusterId)
   }
 
@@ -73,7 +70,6 @@ export class Volume {
    * the program could not be stored at the stop, or if it failed to stop.
    */
   async run(): Promise<void> {
-    await this.#tryMount()
     const ended = new AbortController()
     const reporting = this.#runner.run(ended.signal)
     reporting.catch(() => this.#ending.abort())
@@ -109,32 +105,6 @@ export class Volume {
       if (end === 'deposed')
         this.#say('this machine is no longer the primary; the program is stopped')
     }
-  }
-
-  /** A machine that cannot mount must say so now, and not when it has to take over. */
-  async #tryMount(): Promise<void> {
-    const { folder, env, covers } = this.#parts
-    const copy = LocalCopy.empty(folder.contents, 0o700)
-    const files = new FileSystem({ copy, isLocal: () => false, log() {} })
-    const parts = {
-      folder: folder.path,
-      env,
-      files,
-      room: () => null,
-      onFailure() {},
-      synced: null,
-    }
-    const code = await new Program({
-      ...parts,
-      covers: await covers(),
-      command: ['true'],
-      cwd: '/',
-    }).ended
-    if (code !== 0 && code !== null)
-      throw new CommandError(
-        'unsupported',
-        `a program must be able to start on the volume, but \`true\` has ended with exit code ${code}`,
-      )
   }
 
   async #recover(error: Error & { readonly code?: string }): Promise<null> {
@@ -252,8 +222,10 @@ export class Volume {
     }
   }
 
-  #begin(store: VolumeStore): Promise<Term | null> {
-    const candidate = { id: this.#runner.id, stopMs: this.#parts.stopMs }
+  async #begin(store: VolumeStore): Promise<Term | null> {
+    const { launcher } = this.#parts
+    if (!(await this.#ask(() => launcher.mayLead()))) return null
+    const candidate = { id: this.#runner.id, stopMs: launcher.stopMs }
     return this.#ask(() => Term.begin({ ...this.#parts, store, candidate }))
   }
 
@@ -274,10 +246,7 @@ export class Volume {
     const forget = onAbort(stop, () => void term.lease.release())
     try {
       if ((await store.base(term.ended)) !== null) return null
-      const { problem, release } = await reserveTargets(this.#parts.targets)
-      release()
-      if (problem !== null)
-        throw new CommandError('io', problem, 'Stop that process, or give the program another port')
+      await this.#parts.launcher.requireStartable?.()
       if (folder.hasFiles) {
         this.#say(`storing the files of ${folder.path} in the cluster`)
         await term.commit([['put', store.keys.importing, hostname()]])
@@ -333,13 +302,13 @@ export class Volume {
   }
 
   async #runProgram(term: Term, copy: LocalCopy, base: BaseRecord): Promise<TermEnd | null> {
-    const { folder, serve, stop } = this.#parts
+    const { serve, stop } = this.#parts
     const runner = this.#runner
     Object.assign(runner, { copy, problem: undefined, revision: () => Number.POSITIVE_INFINITY })
     this.#say('this machine is the primary, and starts the program')
     const ending = linkedSignal(stop)
     let hasYielded = false
-    void untilAskedToYield(term.store, runner.id, ending.signal).then(() => {
+    void untilPut(term.store, term.store.keys.next, ending.signal, runner.id).then(() => {
       if (ending.signal.aborted) return
       hasYielded = true
       this.#say(
@@ -347,9 +316,7 @@ export class Volume {
       )
       ending.abort()
     })
-    const noteFailure = (text: string | null): void => runner.noteFailure(text)
-    const parts = { ...this.#parts, folder: folder.path, stop: ending.signal, noteFailure }
-    const primary = new Primary(parts, term, copy, base)
+    const primary = new Primary({ ...this.#parts, stop: ending.signal, runner }, term, copy, base)
     const drain = serve(primary)
     try {
       const end = await primary.run()

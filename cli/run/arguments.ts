@@ -13,6 +13,7 @@ export interface RunArguments {
   readonly mappings: readonly PortMapping[]
   readonly settings: VolumeSettings
   readonly stopMs: number
+  readonly health: string | null
   readonly keepsLinks: boolean
   readonly isService: boolean
 }
@@ -56,8 +57,11 @@ export function argumentsOf(invocation: Invocation): RunArguments {
     mappings.map(({ listen }) => listen),
   )
   const keepsLinks = switchFlag(invocation, 'keep-links')
+  const health = healthOf(invocation) ?? null
+  if (health !== null && mappings.length === 0) throw new UsageError('--health needs --port')
   return {
     name,
+    health,
     command,
     folder,
     mappings,
@@ -66,6 +70,14 @@ export function argumentsOf(invocation: Invocation): RunArguments {
     stopMs: Math.ceil(stopMs),
     keepsLinks,
   }
+}
+
+/** Reads `--health`. Returns null for `none`, and undefined without the flag. */
+export function healthOf(invocation: Invocation): string | null | undefined {
+  const path = textFlag(invocation, 'health') ?? undefined
+  if (path === 'none') return null
+  if (path === undefined || /^\/[!-~]*$/.test(path)) return path
+  throw new UsageError(`--health takes a path such as /healthz, not ${JSON.stringify(path)}`)
 }
 
 export function mappingOf(text: string): PortMapping {

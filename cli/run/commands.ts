@@ -25,6 +25,7 @@ export const RUN: CommandSpec = {
     'port [HOST:]LISTEN:TARGET,...':
       "pass TCP from LISTEN on each machine to the program's port TARGET (default HOST: 127.0.0.1)",
     ...VOLUME_SETTINGS,
+    'health PATH': 'restart the program when a GET of this path at its first port keeps failing',
     'stop-timeout D': 'kill the program if it has not ended this long after SIGTERM (default: 90s)',
     'keep-links': 'at the first run, accept links that lead to data outside the folder',
     service: 'install this line as a systemd service, which runs from boot on',

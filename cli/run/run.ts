@@ -12,7 +12,7 @@ import { volumeGrantsOf } from '../../protocol/volumes.ts'
 import { VolumeFolder } from '../../volumes/folder.ts'
 import { LOG_LIMITS } from '../../volumes/log/upkeep.ts'
 import { Ports } from '../../volumes/ports.ts'
-import type { Primary } from '../../volumes/primary.ts'
+import { CommandLauncher } from '../../volumes/program/command.ts'
 import { Covers } from '../../volumes/program/covers.ts'
 import { VolumeStore } from '../../volumes/store.ts'
 import { Volume } from '../../volumes/volume.ts'
@@ -101,33 +101,36 @@ async function runVolume(
   const { io } = invocation
   const { electionMs = 0, clusterId } = await client.status()
   const stop = new AbortController()
-  let current: Primary | undefined
   signals.stop = () => stop.abort()
-  signals.pass = (signal) => current?.signal(signal)
   const say = (line: string): void => void io.stderr.write(`${name}: ${escapeControls(line)}\n`)
   const store = new VolumeStore(client, name)
   const folder = await VolumeFolder.open(given.folder, name)
   const links = mappings.length === 0 ? null : await VolumeLinks.start(name, target)
-  const ports = links && new Ports({ mappings, store, links, say })
+  const ports = links && new Ports({ store, links, neededBy: '--port' })
+  const launcher = new CommandLauncher({
+    ...given,
+    folder,
+    say,
+    env: programEnv(io.env),
+    covers: async () =>
+      new Covers(await secretsOf(invocation), [folder.path, process.cwd()], folder.covers),
+    targets: mappings.map((one) => one.target),
+  })
+  signals.pass = (signal) => launcher.program?.signal(signal)
   try {
-    await ports?.listen()
+    await ports?.listen(mappings)
+    await launcher.tryMount()
     await new Volume({
       ...given,
+      launcher,
       store,
       folder,
       say,
       stop: stop.signal,
       limits: LOG_LIMITS,
-      env: programEnv(io.env),
-      covers: async () =>
-        new Covers(await secretsOf(invocation), [folder.path, process.cwd()], folder.covers),
       clusterId: `${clusterId}`,
-      targets: mappings.map((one) => one.target),
       ttlMs: leaseMsFor(electionMs),
-      serve(primary) {
-        current = primary
-        return ports?.serve(primary) ?? (async () => {})
-      },
+      serve: (primary) => ports?.serve(primary) ?? (async () => {}),
     }).run()
   } finally {
     ports?.close()

@@ -50,7 +50,9 @@ export const move: Run = (invocation) => {
       const store = new VolumeStore(client, name)
       await existing(store)
       const primary = await store.primary(client.closed)
-      const replicas = [...(await store.runners())].filter(([id]) => id !== primary?.runner)
+      const replicas = [...(await store.runners())].filter(
+        ([id, { unfit }]) => id !== primary?.runner && unfit === undefined,
+      )
       const [[id, replica] = []] = replicas
         .filter(([, { machine }]) => machine === (wanted ?? machine))
         .sort(
@@ -102,6 +104,8 @@ export const set: Run = (invocation) => {
     async (client) => {
       const store = new VolumeStore(client, name)
       const { settings: before } = await existing(store)
+      if (before?.isProject)
+        throw new UsageError(`volumes set is for the flags of \`run\`, but ${name} is a project`)
       const what = [
         `This gives the volume ${name} ${settingsText(settings)}${before ? `, in place of ${settingsText(before)}` : ''}.`,
         'Its program is stopped, and each `run` with other flags ends.',
@@ -159,6 +163,8 @@ export const remove: Run = (invocation) => {
         : null
       await term.commit([
         ['delete', store.keys.base],
+        ['delete', store.keys.stopped],
+        ['deleteRange', { prefix: store.keys.output }],
         ['deleteRange', store.allLogs],
       ])
       markDone(invocation, `the volume ${name} is removed, but its bucket is not`)
@@ -182,6 +188,6 @@ async function requireStopped(store: VolumeStore): Promise<void> {
   throw new CommandError(
     'unsafe',
     `a volume is removed only when no machine runs it, but ${store.name} runs on ${listed(machines)}`,
-    'Stop `run`, or its service, there',
+    advice`Stop \`run\`, or its service, there. A project ends with: ${onCluster(`functions remove ${store.name}`)}`,
   )
 }

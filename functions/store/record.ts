@@ -75,6 +75,16 @@ export interface Bindings {
   readonly origin?: string
   /** It is present exactly when the version runs on workerd. */
   readonly workerd?: WorkerdBindings
+  /** It is present exactly when the version is a Compose project, which no host runs. */
+  readonly project?: ProjectBindings
+}
+
+/** The rest of a project is in its blobs, which are encrypted (project.ts). */
+export interface ProjectBindings {
+  /** The published ports. One that `isLocal` stays on loopback, also in a public project. */
+  readonly ports: readonly { readonly listen: number; readonly isLocal?: true }[]
+  /** The node of the first primary. */
+  readonly home: string
 }
 
 /**
@@ -123,6 +133,8 @@ export interface FunctionRecord {
   readonly code: string
   readonly bundle: BlobId | null
   readonly bindings: Bindings
+  /** The key of a project's blobs. It is encrypted in the store. */
+  readonly projectKey?: string | undefined
   /** The schedules on which the `scheduled` handler runs. */
   readonly crons: readonly Cron[]
   /** The function's own port on each machine, or null. */
@@ -178,7 +190,7 @@ export function replacedBy({ replaces, codeOf }: FunctionRecord): FunctionRecord
 }
 
 type OfVersion = 'name' | 'version' | 'codeOf' | 'replaces' | 'deployedAt' | 'stopped'
-type OfCode = 'code' | 'bundle' | 'bindings' | 'crons' | 'watch' | 'retries'
+type OfCode = 'code' | 'bundle' | 'bindings' | 'projectKey' | 'crons' | 'watch' | 'retries'
 /**
  * A new field of a record causes a type error until it is listed above, or handled in
  * `withSettingsOf`.
@@ -256,7 +268,8 @@ export function nameIn(key: string): string | null {
 /** Encrypts the secrets and signs the record. `adminToken` must be the cluster's current one. */
 export function sealRecord(record: FunctionRecord, adminToken: string): string {
   const secrets = encrypt(record.secrets, keyOf(record.name), adminToken)
-  const json = JSON.stringify({ ...record, secrets })
+  const projectKey = record.projectKey && encrypt(record.projectKey, keyOf(record.name), adminToken)
+  const json = JSON.stringify({ ...record, secrets, projectKey })
   return `${signatureOf(json, adminToken)}\n${json}`
 }
 
@@ -278,6 +291,8 @@ export function openRecord(
   const record = decodeJsonObject(new TextEncoder().encode(json))
   if (record?.name !== name) return null
   const secrets = decrypt(`${record.secrets}`, keyOf(name), adminToken)
+  if (record.projectKey !== undefined)
+    record.projectKey = decrypt(`${record.projectKey}`, keyOf(name), adminToken)
   return secrets === undefined ? null : recordFrom({ ...record, secrets } as unknown as Stored)
 }
 
@@ -310,9 +325,16 @@ function recordFrom({ cron = null, later, ...rest }: Stored): FunctionRecord {
 
 /** Whether a sealed record is that of a stopped function. It does not check the signature. */
 export function isStoppedIn(sealed: string): boolean {
-  return (
-    decodeJsonObject(Buffer.from(sealed.slice(sealed.indexOf('\n') + 1)))?.stopped !== undefined
-  )
+  return uncheckedIn(sealed).stopped !== undefined
+}
+
+/** Whether a sealed record is that of a project. It does not check the signature. */
+export function isProjectIn(sealed: string): boolean {
+  return uncheckedIn(sealed).bindings?.project !== undefined
+}
+
+function uncheckedIn(sealed: string): Partial<FunctionRecord> {
+  return decodeJsonObject(Buffer.from(sealed.slice(sealed.indexOf('\n') + 1))) ?? {}
 }
 
 export function decodeRecordText(bytes: Uint8Array): string {

@@ -84,6 +84,8 @@ export interface ProgramParts extends Omit<SessionParts, 'device'> {
   readonly env: NodeJS.ProcessEnv
   readonly covers: Covers
   readonly cwd?: string
+  /** Its stdout and stderr. By default they are those of this process. */
+  readonly output?: readonly (number | 'inherit')[]
 }
 
 export class Program {
@@ -100,7 +102,7 @@ export class Program {
   #reports = ''
   #isStopping = false
 
-  constructor({ command, folder, env, covers, cwd, ...parts }: ProgramParts) {
+  constructor({ command, folder, env, covers, cwd, output, ...parts }: ProgramParts) {
     const device = openSync('/dev/fuse', 'r+')
     const owner = `user_id=${process.getuid?.()},group_id=${process.getgid?.()}`
     const others = IS_ROOT ? ',allow_other' : ''
@@ -125,7 +127,7 @@ export class Program {
         env: program.env,
         cwd,
         detached: true,
-        stdio: ['ignore', 'inherit', 'inherit', device, 'pipe'],
+        stdio: ['ignore', ...(output ?? (['inherit', 'inherit'] as const)), device, 'pipe'],
       },
     )
     this.processes = `/proc/${this.#child.pid}/root/proc`

@@ -14,6 +14,7 @@ import { KEY_COMMANDS } from './keys/commands.ts'
 import { LOCK_COMMANDS } from './locks/commands.ts'
 import { ENDING_COMMANDS, JOIN, REJOIN, START } from './node/commands.ts'
 import { BUCKET, FILES, LAYOUT } from './objects/commands.ts'
+import { PROJECT_COMMANDS } from './projects/commands.ts'
 import { PROXY } from './proxy/commands.ts'
 import { RUN } from './run/commands.ts'
 import { SERVICE } from './service/commands.ts'
@@ -38,6 +39,7 @@ export const TABLE: readonly Entry[] = [
   D1,
   RUN,
   VOLUMES,
+  ...PROJECT_COMMANDS,
   ...CLUSTER_COMMANDS,
   USER,
   PROXY,
@@ -81,7 +83,7 @@ export const HELP_SECTIONS: Readonly<Record<string, readonly string[]>> = {
     'call',
     'ask',
   ],
-  'Programs with a replicated folder:': ['run', 'volumes'],
+  'Programs with a replicated folder:': ['run', 'volumes', 'exec', 'supervise'],
   'Members and access:': [
     'members',
     'leader',

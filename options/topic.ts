@@ -28,6 +28,9 @@ export {
 /** The epoch of a new cluster's tokens. */
 export const TOKEN_EPOCH_FIRST = 0
 
+/** The masked form of a phrase begins with this. */
+export const MASKED_PHRASE = 'phrase-'
+
 export interface DerivedTopic {
   /** 32 bytes. A DHT or another machine on the LAN sees at most this key, never the topic. */
   readonly discoveryKey: Uint8Array
@@ -78,7 +81,7 @@ export async function deriveTopic(
     s3Key: deriveKey(root, 's3'),
     isPhrase,
     masked: isPhrase
-      ? `phrase-${b4a.toString(discoveryKey, 'hex').slice(0, 8)}`
+      ? `${MASKED_PHRASE}${b4a.toString(discoveryKey, 'hex').slice(0, 8)}`
       : `${text.slice(0, TOPIC_PREFIX.length + 4)}...`,
     tokens: (role, epoch, secret = null) => {
       const key = deriveKey(root, `token/${role}/${epoch}`)

@@ -5,10 +5,12 @@
  * Their connections lead through the primary's gate to a server on loopback, and from there to the
  * program.
  */
+
 import { once } from 'node:events'
 import type { IncomingMessage } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
+import { staysOnMachine } from '../base/pure/loopback.ts'
 import { listenOnLoopback } from '../base/streams.ts'
 import { callerOf } from '../hosting/http/caller.ts'
 import { Forwarder } from '../hosting/http/forward.ts'
@@ -54,7 +56,9 @@ export class Visitors {
 
   /** Returns a connection whose requests go where `program` leads, which it closes. */
   async dial(visitor: Visitor, { socket: program, isOwn }: Dialled): Promise<Socket> {
-    const localAddress = addressBeyondLoopback(`${program.remoteFamily}`)
+    const localAddress = staysOnMachine(`${program.remoteAddress}`)
+      ? addressBeyondLoopback(`${program.remoteFamily}`)
+      : program.localAddress
     const target = localAddress && {
       host: `${program.remoteAddress}`,
       port: Number(program.remotePort),

@@ -7,6 +7,7 @@ import { manifestIn } from '../../functions/bindings/asset-manifest.ts'
 import type { LoadBlob } from '../../functions/bindings/blob-cache.ts'
 import { prefixesOfNamespace } from '../../functions/bindings/kv-namespace.ts'
 import { findBlob, missingText } from '../../functions/store/blobs.ts'
+import { openerOf, storedProjectOf } from '../../functions/store/project.ts'
 import {
   decodeRecordText,
   engineOf,
@@ -25,7 +26,7 @@ import type { StoredFiles } from './stored-files.ts'
  * Matches the keys that `deploy` and the hosts write for an app, without the prefix that they all
  * share, which is the key of the app's record.
  */
-const APP_KEY_END = /^(\/(pending|started|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
+const APP_KEY_END = /^(\/(pending|started|trial|failed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
 const SEALED = /^[\da-f]{64}\n\{/
 
 /** The apps by name. A record is null if no known admin token can verify and decrypt it. */
@@ -89,6 +90,10 @@ export async function appParts(
     if (bytes === null) throw new CommandError('bad-file', missingText(name, id))
     return bytes
   }
+  if (bindings.project) {
+    const project = hasSecrets ? await projectParts(record, load).catch(orFailed('code')) : []
+    return [...parts, ...project].map(within)
+  }
   const code = await codeParts(record, load).catch(orFailed('code'))
   const assets = await assetParts(record, load).catch(orFailed('assets'))
   return [...parts, ...code, ...assets].map(within)
@@ -99,7 +104,15 @@ function jsonPart(name: string, value: object): Part {
 }
 
 function settingsOf(record: FunctionRecord): object {
-  const { code: _code, bundle: _bundle, replaces: _replaces, secrets, crons, ...rest } = record
+  const {
+    code: _code,
+    bundle: _bundle,
+    replaces: _replaces,
+    projectKey: _key,
+    secrets,
+    crons,
+    ...rest
+  } = record
   return {
     ...rest,
     engine: engineOf(record),
@@ -122,6 +135,19 @@ async function codeParts(record: FunctionRecord, load: LoadBlob): Promise<Part[]
   }))
   if (sourceMap !== null) parts.push(filePart(`${parts[0]?.name}.map`, () => [sourceMap]))
   return parts
+}
+
+/** A Compose file has passwords, so it is exported only with the secrets. Images are not. */
+async function projectParts(record: FunctionRecord, load: LoadBlob): Promise<Part[]> {
+  const { model, files } = await storedProjectOf(record, load)
+  const open = openerOf(record, load)
+  const parts = Object.entries(files).flatMap(([path, entry]): Part[] => {
+    const pieces = 'link' in entry ? undefined : entry.pieces
+    if (pieces === undefined) return []
+    const name = `code/${path}`
+    return [{ name, size: 0, write: async ({ put }) => put(await Promise.all(pieces.map(open))) }]
+  })
+  return [jsonPart('code/compose.json', model), ...parts]
 }
 
 async function assetParts(record: FunctionRecord, load: LoadBlob): Promise<Part[]> {

@@ -24,6 +24,8 @@ export interface FrontEnd {
    * confirmed exactly this plan.
    */
   confirm(plan: readonly Text[]): Promise<boolean>
+  /** Called when the app or the program has stopped. It can prevent the undo by throwing. */
+  whenStopped?(): Promise<void>
   inStage<T>(stage: Stage, work: (advance: (count: number) => void) => Promise<T>): Promise<T>
   warn(text: Text): void
   /** Calls `last` if the process ends before the returned function is called. */

@@ -203,6 +203,7 @@ export class Restoration {
   readonly #secure = async (): Promise<void> => {
     const { frontEnd, access, wanted } = this.#job
     frontEnd.signal?.throwIfAborted()
+    await frontEnd.whenStopped?.()
     if (wanted.isWithoutPoint) return
     this.#pointBefore ??= await safetyPoint(
       access.client,

@@ -50,6 +50,8 @@ export async function targetOf(
   const records = await Promise.all(apps.map((one) => recordAt(access, one)))
   const to =
     app ?? (apps.length === 1 ? apps[0] : records.find((one) => one?.hosts.includes(name))?.name)
+  if (records.some((one) => one?.name === to && one?.bindings.project))
+    return volumeTarget(access, `${to}`)
   if (to !== undefined) return { kind: 'app', to }
   throw new UsageError(`${name} needs ${ONE_TARGET}, because the cluster has ${apps.length} apps`)
 }

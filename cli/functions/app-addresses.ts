@@ -1,16 +1,23 @@
 /** Finds the URLs of an app that work from the machine where the command runs. */
+
 import { advice, type Text } from '../../base/pure/advice.ts'
 import { staysOnMachine } from '../../base/pure/loopback.ts'
 import type { Client } from '../../client/client.ts'
 import { isAway, type Target } from '../../client/locate/find-cluster.ts'
 import { domainUrl } from '../../diagnosis/domains.ts'
+import type { DomainStatus, NodeStatus } from '../../protocol/status.ts'
 import type { Io } from '../command.ts'
 import { proxyFor } from '../proxy/running-proxy.ts'
 
 /** Returns the domains that lead to the app. */
 export async function domainsOf(client: Client, app: string): Promise<string[]> {
-  const { domains = [] } = await client.status()
-  return domains.filter(({ kind, to }) => kind === 'app' && to === app).map(({ name }) => name)
+  return domainsIn(await client.status(), app).map(({ name }) => name)
+}
+
+/** The domains of a project lead to its volume. */
+function domainsIn({ domains = [], volumes = [] }: NodeStatus, app: string): DomainStatus[] {
+  const own = volumes.some(({ name, isProject }) => name === app && isProject) ? 'volume' : 'app'
+  return domains.filter(({ kind, to }) => kind === own && to === app)
 }
 
 /**
@@ -28,8 +35,8 @@ export async function addressLines(
   const { port, command } = await proxyFor(io, target, 'apps')
   const near = urls.filter((url) => URL.canParse(url) && !staysOnMachine(new URL(url).hostname))
   return [
-    ...(status.domains ?? [])
-      .filter(({ kind, to, name }) => kind === 'app' && to === app && !name.includes('*'))
+    ...domainsIn(status, app)
+      .filter(({ name }) => !name.includes('*'))
       .map((domain) => `  ${domainUrl(domain, status.reports)}/`),
     advice`On this machine, while this runs: ${command}`,
     `  http://${app}.localhost:${port}/`,

@@ -15,7 +15,7 @@ const PROJECT: Flags = {
 export const FUNCTION_COMMANDS: readonly Entry[] = [
   {
     usage: 'deploy [name] [file]',
-    help: 'run a Workers or Pages project, a site, a server or a module on the machines of the cluster; a new version replaces the old one',
+    help: 'run a Workers or Pages project, a site, a server, a module or a Compose project on the machines of the cluster; a new version replaces the old one',
     forms: {
       'deploy [folder]': 'the project, site or server in this folder (default: .)',
       'deploy <name> <folder>': 'the same under another name',
@@ -37,6 +37,12 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         'start it without a request, and never stop it when idle (default for a server)',
       'no-keep-running':
         'let it sleep when idle, which stops its timers; later versions keep either choice',
+      'kind KIND': 'site, server or project, for a folder that could be several',
+      'health PATH':
+        'for a Compose project: it is healthy while a GET of this path at its first port succeeds',
+      'take-data':
+        "for a Compose project: begin with a copy of its volumes in this machine's Docker",
+      'no-take-data': 'begin with empty volumes, although this machine has some',
       'share-with NAME':
         'use the D1 databases and R2 buckets of the function NAME where their names match; `none` gives it its own',
       'without-point': 'take no restore point before a Durable Object class is deleted',
@@ -72,7 +78,7 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
       {
         usage: 'functions logs <name>',
         alias: 'log',
-        help: 'print what a function has printed, on all machines',
+        help: 'print what a function, a project or the program of a volume has printed, on all machines',
         flags: {
           follow: 'print new lines until Ctrl-C',
           'since WHEN':
@@ -104,8 +110,14 @@ export const FUNCTION_COMMANDS: readonly Entry[] = [
         load: async () => (await import('../d1/mend.ts')).mend,
       },
       {
+        usage: 'functions stop <name>',
+        help: 'stop a project or the program of a volume, until `functions start`',
+        flags: CLIENT,
+        load: async () => (await import('./functions.ts')).stop,
+      },
+      {
         usage: 'functions start <name>',
-        help: 'start a copy that `undo` has made, or a function that an interrupted vacuum or import has left stopped',
+        help: 'start what `functions stop` has stopped, a copy that `undo` has made, or a function that an interrupted vacuum or import has left stopped',
         flags: CLIENT,
         load: async () => (await import('./functions.ts')).start,
       },

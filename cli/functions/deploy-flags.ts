@@ -10,10 +10,10 @@ export function engineOfFlag(invocation: Invocation): Engine | null {
   throw new UsageError(`--engine takes workerd or built-in, not "${text}"`)
 }
 
-export function kindOfFlag(invocation: Invocation): Kind | null {
+export function kindOfFlag(invocation: Invocation, kinds = 'site or server'): Kind | null {
   const text = textFlag(invocation, 'kind')
   if (text === null || text === 'site' || text === 'server') return text
-  throw new UsageError(`--kind takes site or server, not "${text}"`)
+  throw new UsageError(`--kind takes ${kinds}, not "${text}"`)
 }
 
 export function hostsOfFlag(text: string): string[] {

@@ -10,7 +10,7 @@ import { namesModule } from '../../functions/build/project/entry.ts'
 import type { Plan } from '../../functions/build/project/plan.ts'
 import type { Project } from '../../functions/build/project/project.ts'
 import { rootUrls, unclaimedPort } from '../../functions/deploy/addresses.ts'
-import { buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
+import { type BuiltApp, buildApp, planDeploy, workingUrls } from '../../functions/deploy/deploy.ts'
 import { exposureText } from '../../functions/deploy/privacy.ts'
 import type { Choices } from '../../functions/deploy/release.ts'
 import { rolloutOfCode } from '../../functions/deploy/server-start.ts'
@@ -20,6 +20,7 @@ import { isKeptRunning } from '../../functions/store/record.ts'
 import { isServer } from '../../functions/store/workerd-bindings.ts'
 import type { Access } from '../../hosting/access.ts'
 import { pastable } from '../../options/data-flag.ts'
+import { hasProject } from '../../projects/deploy/folder.ts'
 import {
   EXIT,
   failureOf,
@@ -32,6 +33,8 @@ import {
   withClusterFlags,
 } from '../command.ts'
 import { mayProceed } from '../output/confirm.ts'
+import { deployProject } from '../projects/deploy.ts'
+import { recogniseProject } from '../projects/recognise.ts'
 import { addressLines, domainsOf } from './app-addresses.ts'
 import { engineOfFlag, hostsOfFlag, kindOfFlag, portOfFlag } from './deploy-flags.ts'
 import { NO_HOST } from './function-logs.ts'
@@ -44,7 +47,9 @@ import { engineNote, reportVersion } from './version-report.ts'
  */
 const NONE = 'none'
 const FORMS = "deploy takes a project's folder, a name and a file, or a name and --rollback"
+const OF_PROJECTS = ['health', 'take-data', 'no-take-data']
 const FOR_NEW_CODE = [
+  ...OF_PROJECTS,
   'cron',
   'watch',
   'retries',
@@ -80,11 +85,28 @@ export const deploy: Run = async (invocation) => {
   const choices = await choicesOf(invocation)
   const environment = textFlag(invocation, 'env')
   const engine = engineOfFlag(invocation)
-  const kind = kindOfFlag(invocation)
+  const isChosen = textFlag(invocation, 'kind') === 'project'
+  const kind = isChosen ? null : kindOfFlag(invocation, 'site, server or project')
   const given = textFlag(invocation, 'topic-file') ?? invocation.io.env.RAFT_P2P_TOPIC_FILE
   const topicFile = given ? expandHome(given) : null
-  const built = await buildApp({ path, name, environment, topicFile, engine, kind })
+  let building: Promise<BuiltApp> | undefined
+  const build = (): Promise<BuiltApp> =>
+    (building ??= buildApp({ path, name, environment, topicFile, engine, kind }))
+  const mayBeProject = kind === null && hasProject(path)
+  if (isChosen && !mayBeProject)
+    throw new UsageError(
+      `--kind project needs a Compose file or a Dockerfile, but ${path} has none`,
+    )
+  // Code that does not build is refused without a cluster.
+  if (!mayBeProject) await build()
   return withAccess(invocation, async (access, target) => {
+    const project =
+      mayBeProject && (await recogniseProject(access, { path, name, isChosen, buildApp: build }))
+    if (project) return deployProject(invocation, { access, target }, project.folder, project.name)
+    const flag = OF_PROJECTS.find((one) => invocation.flags[one] !== undefined)
+    if (flag !== undefined)
+      throw new UsageError(`--${flag} is for a Compose project, but ${path} is deployed as an app`)
+    const built = await build()
     const planned = await planDeploy(access, built, choices, (warnings) =>
       printWarnings(invocation, { warnings }),
     )

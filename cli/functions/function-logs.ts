@@ -46,7 +46,7 @@ export async function printLogs(
   if (switchFlag(invocation, 'follow')) return follow(invocation, access, wanted)
   const { lines, silent } = await storedLogs(access, wanted, { waitMs: timeoutOf(invocation) })
   for (const node of silent) stderr.write(`${escapeControls(node)} did not send its lines\n`)
-  return report(invocation, lines, lines.map(shown))
+  return report(invocation, lines, lines.map(shownLine))
 }
 
 /**
@@ -73,10 +73,10 @@ export async function printOwnLogs(
     advice`these are only the lines on the disk of ${node}: ${textIn(failure, 'message')}`,
   )
   const all = lines.map((line) => ({ node, ...line }))
-  return report(invocation, all, all.map(shown))
+  return report(invocation, all, all.map(shownLine))
 }
 
-function wantedOf(invocation: Invocation, name: string): WantedLines {
+export function wantedOf(invocation: Invocation, name: string): WantedLines {
   const since = textFlag(invocation, 'since')
   const sinceMs = since === null ? undefined : momentOf(since.trim(), 'start')
   if (sinceMs === null)
@@ -92,7 +92,7 @@ async function follow(
   const end = new AbortController()
   onEndingSignal(() => end.abort())
   for await (const { node, lines } of followLogs(access, wanted, end.signal)) {
-    for (const line of lines) report(invocation, { node, ...line }, [shown({ node, ...line })])
+    for (const line of lines) report(invocation, { node, ...line }, [shownLine({ node, ...line })])
   }
   return EXIT.ok
 }
@@ -100,6 +100,6 @@ async function follow(
 /**
  * Formats a log line. Control characters are escaped, because a function may log untrusted input.
  */
-function shown({ at, node, text }: NodeLine): string {
+export function shownLine({ at, node, text }: NodeLine): string {
   return escapeControls(`${at} ${node}  ${text}`, 'layout')
 }

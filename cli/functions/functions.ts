@@ -52,6 +52,7 @@ import {
   report,
   switchFlag,
   textFlag,
+  UsageError,
   warn,
 } from '../command.ts'
 import { viewOf, withClient } from '../connect/with-client.ts'
@@ -59,6 +60,7 @@ import { whilePaused } from '../d1/pause.ts'
 import { mayProceed, needsPlan, reportsDryRun } from '../output/confirm.ts'
 import { wholeNumber } from '../output/words.ts'
 import { DeleteGuard } from '../undo/before-delete.ts'
+import { kindOfName, printOutput, startVolume, stopVolume } from '../volumes/program.ts'
 import { domainsOf } from './app-addresses.ts'
 import { printLogs, printOwnLogs } from './function-logs.ts'
 import { givenEnv } from './given-env.ts'
@@ -72,10 +74,11 @@ type Action = (invocation: Invocation, access: Access, name: string) => Promise<
 export const list: Run = (invocation) =>
   withAccess(invocation, (access) => listAll(invocation, access))
 export const logs: Run = onName((...args) =>
-  ifExisting(printLogs)(...args).catch((failure) => printOwnLogs(...args, failure)),
+  printAnyLogs(...args).catch((failure) => printOwnLogs(...args, failure)),
 )
 export const rollback: Run = onAnyName(rollBack)
-export const start: Run = onExisting(startStopped)
+export const stop: Run = onName(stopProgram)
+export const start: Run = onName(startStopped)
 export const remove: Run = onExisting(removeFunction)
 export const set: Run = onAnyName(setVariable('set'))
 export const secret: Run = onAnyName(setVariable('secret'))
@@ -103,6 +106,11 @@ function ifExisting(action: Action): Action {
  */
 function onAnyName(action: Action): Run {
   return onName(async (invocation, access, name) => {
+    if ((await kindOfName(access, name)) === 'run')
+      throw new UsageError(
+        `${name} must be a function or a project, but is the volume of a \`run\`, whose program the cluster does not hold`,
+        'Give that program its variables in the environment of `run`',
+      )
     const unsigned = await unsignedWarning(access, name)
     const code = await action(invocation, access, name)
     if (unsigned && !switchFlag(invocation, 'dry-run')) warn(invocation.io, unsigned)
@@ -138,6 +146,19 @@ export function withAccess<T>(
 }
 
 // --- actions -------------------------------------------------------------------------------------
+
+async function printAnyLogs(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const isApp = (await kindOfName(access, name)) === 'app'
+  return (isApp ? ifExisting(printLogs) : printOutput)(invocation, access, name)
+}
+
+async function stopProgram(invocation: Invocation, access: Access, name: string): Promise<number> {
+  if ((await kindOfName(access, name)) !== 'app') return stopVolume(invocation, access, name)
+  await requireApp(access, name)
+  throw new UsageError(
+    `functions stop is for a project or the program of a volume, but ${name} is an app`,
+  )
+}
 
 async function rollBack(invocation: Invocation, access: Access, name: string): Promise<number> {
   const given = textFlag(invocation, 'to')
@@ -178,11 +199,18 @@ async function rollBack(invocation: Invocation, access: Access, name: string): P
 
 /** Starts a stopped app. If it already runs, this only waits for its hosts to serve it. */
 async function startStopped(invocation: Invocation, access: Access, name: string): Promise<number> {
+  const kind = await kindOfName(access, name)
+  const wasStopped = kind !== 'app' && (await startVolume(access, name))
+  if (kind === 'run')
+    return report(invocation, { name, isStopped: false }, [
+      `${name} ${wasStopped ? 'starts' : 'was not stopped'}`,
+    ])
+  await requireApp(access, name)
   const before = await presentOf(access, name)
   if (before.version === 0) throw new CommandError('bad-request', `${name} must be deployed first`)
   if (!before.stopped)
     return reportVersion(invocation, before, await rollout(access, before), [
-      `${name} runs already, as version ${before.version}`,
+      `${name} runs${wasStopped ? '' : ' already'}, as version ${before.version}`,
     ])
   const record = await startApp(access, before)
   return served(invocation, access, record, [`${name} runs, as version ${record.version}`])
@@ -193,7 +221,9 @@ function setLimit(
 ): Action {
   return async (invocation, access, name) => {
     const change = changeOf(invocation.args[1] ?? '')
-    const { allowed = [] } = await presentOf(access, name)
+    const { allowed = [], bindings } = await presentOf(access, name)
+    if (bindings.project)
+      throw new UsageError(`${name} is a project, whose limits stand in its Compose file`)
     const record = await changeDeployed(access, name, change)
     const dropped = allowed.filter((one) => change.allowed?.includes(one) === false)
     if (dropped.length > 0)
@@ -230,6 +260,11 @@ function setVariable(word: 'set' | 'secret' | 'unset'): Action {
     checkVariableName(key)
     const secret = word === 'secret' ? await givenSecret(invocation) : null
     const before = await presentOf(access, name)
+    if (before.bindings.project && secret instanceof Uint8Array)
+      throw new UsageError(
+        'a secret of a project must be text, but this is bytes',
+        'Encode it, as with base64',
+      )
     const wasSecret = Object.hasOwn(before.secrets, key)
     if (word === 'unset') {
       if (before.version > 0 && !wasSecret && !Object.hasOwn(before.settings, key))
@@ -291,6 +326,7 @@ function summaryOf(record: FunctionRecord | null): Text {
     `version ${version}`,
     isPrivate(record) ? 'private' : 'public',
     port && `port ${port}`,
+    ...(record.bindings.project?.ports.map(({ listen }) => `port ${listen}`) ?? []),
     ...hosts,
     ...crons.map(({ text }) => `at ${text}`),
     watch && `on changes of ${watch}`,

@@ -31,12 +31,12 @@ export function reportVersion(
  * Returns the record for `--json`, without code and secret values. `cron` is the first schedule.
  */
 export function shown(whole: FunctionRecord): object {
-  const { code: _, bundle: __, isPublic: ___, secrets, ...record } = whole
+  const { code: _, bundle: __, isPublic: ___, projectKey: _key, secrets, ...record } = whole
   const crons = record.crons.map(({ text }) => text)
   return {
     ...record,
     isPrivate: isPrivate(whole),
-    engine: engineOf(record),
+    engine: record.bindings.project ? 'docker' : engineOf(record),
     cron: crons[0] ?? null,
     crons,
     secrets: Object.keys(secrets),
@@ -48,5 +48,6 @@ export function shown(whole: FunctionRecord): object {
  * because scripts compare its whole output.
  */
 export function engineNote(record: FunctionRecord): string[] {
+  if (record.bindings.project) return ['Compose project']
   return record.bindings.compatibility === undefined ? [] : [`engine ${engineOf(record)}`]
 }

@@ -21,15 +21,15 @@ const SWITCHES = [
 ] as const
 
 /** Throws unless this system has what a volume needs. */
-export function requireFuse(): void {
+export function requireFuse(command = 'run'): void {
   if (process.platform !== 'linux')
     throw unsupported(
-      `run needs Linux with FUSE, but this is ${process.platform}`,
+      `${command} needs Linux with FUSE, but this is ${process.platform}`,
       'Use a Linux virtual machine',
     )
   if ('Bun' in globalThis || 'Deno' in globalThis)
     throw unsupported(
-      'run itself needs Node',
+      `${command} itself needs Node`,
       'Start raft-p2p with Node. The program may use any runtime',
     )
   try {
@@ -37,7 +37,7 @@ export function requireFuse(): void {
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     throw unsupported(
-      `run needs /dev/fuse, but cannot open it: ${message}`,
+      `${command} needs /dev/fuse, but cannot open it: ${message}`,
       code === 'EACCES'
         ? 'Give it its usual mode with: sudo chmod 666 /dev/fuse'
         : 'Load FUSE with `sudo modprobe fuse`. A container needs the device /dev/fuse',
@@ -56,12 +56,12 @@ export function programEnv(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 }
 
 /** It returns only in the second process, which does the work. */
-export function startAgain({ io, argv = [] }: Invocation): void {
+export function startAgain({ io, argv = [] }: Invocation, more: NodeJS.ProcessEnv = {}): void {
   if (io.env[INNER_VARIABLE] !== undefined) return
   const isRoot = process.getuid?.() === 0
   if (!isRoot) requireNamespace()
   const added = Object.keys(MALLOC).filter((name) => io.env[name] === undefined)
-  const env = { ...MALLOC, ...io.env, [INNER_VARIABLE]: added.join(' ') }
+  const env = { ...MALLOC, ...io.env, ...more, [INNER_VARIABLE]: added.join(' ') }
   const command = ownCommand(...argv).flat()
   // The second process replaces this one. `env` finds `unshare` on the PATH.
   const { execve } = process as Required<NodeJS.Process>

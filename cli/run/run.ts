@@ -81,7 +81,7 @@ async function requireNoNodeWithin(invocation: Invocation, folder: string): Prom
 }
 
 /** `run` is often started together with this machine's node, which may not listen yet. */
-async function waitForNode(invocation: Invocation): Promise<void> {
+export async function waitForNode(invocation: Invocation): Promise<void> {
   const endMs = performance.now() + timeoutOf(invocation)
   for (; performance.now() < endMs; await sleep(NODE_POLL_MS)) {
     const nodes = await localNodes(invocation).catch(() => [])
@@ -111,6 +111,7 @@ async function runVolume(
     ...given,
     folder,
     say,
+    clusterId: `${clusterId}`,
     env: programEnv(io.env),
     covers: async () =>
       new Covers(await secretsOf(invocation), [folder.path, process.cwd()], folder.covers),

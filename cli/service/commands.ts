@@ -1,8 +1,10 @@
 /** The commands that run this machine's node under systemd. */
+
 import { JOIN_FLAGS } from '../../options/config.ts'
 import type { CommandGroup } from '../declaration.ts'
 import { COMMON, DESTRUCTIVE, DRY_RUN, flagsOf } from '../flags.ts'
 import { JOIN_HEADINGS } from '../node/commands.ts'
+import { ALLOW_HELP } from '../projects/commands.ts'
 
 const SCOPE = 'As root or with sudo it is a service of the system, and otherwise one of your user.'
 
@@ -16,6 +18,9 @@ export const SERVICE: CommandGroup = {
       flags: {
         print: 'print the unit, and change nothing',
         'run-as USER': "the user of the system's service (default: the one who called sudo)",
+        containers:
+          "also run the cluster's Compose projects on this machine's Docker; it needs sudo",
+        'containers-allow WHAT,...': ALLOW_HELP,
         'without NAME,...':
           'remove these flags or variables from the node, such as s3 or NODE_EXTRA_CA_CERTS',
         ...DESTRUCTIVE,
@@ -24,7 +29,15 @@ export const SERVICE: CommandGroup = {
         ...flagsOf(JOIN_FLAGS.filter(({ flag }) => flag !== 'repl')),
       },
       flagHeadings: {
-        'The service': ['print', 'run-as', 'without', 'dry-run', 'yes'],
+        'The service': [
+          'print',
+          'run-as',
+          'containers',
+          'containers-allow',
+          'without',
+          'dry-run',
+          'yes',
+        ],
         ...JOIN_HEADINGS,
       },
       notes: [

@@ -29,6 +29,7 @@ import { keepFlags } from '../node/kept-flags.ts'
 import { whatStays } from '../node/remains.ts'
 import { markIn } from '../node/stay-left.ts'
 import { mayProceed, reportsDryRun } from '../output/confirm.ts'
+import { ContainerService } from './containers.ts'
 import { droppedFrom, OWN_FLAGS, settingsOf, typedFlags } from './kept.ts'
 import { lowestPortOf, type Plan, planOf } from './plan.ts'
 import { refuseRemoved, Service } from './restart.ts'
@@ -53,9 +54,14 @@ export const install: Run = async (invocation) => {
   const plan = await planOf(invocation, systemd)
   const { data, user } = plan.unit
   const unit = unitText(plan.unit)
+  const containers = new ContainerService(systemd)
+  const allowed = await containers.plan(invocation, plan.options.topic)
+  const second = allowed && containers.unitText(plan.unit, allowed)
   if (switchFlag(invocation, 'print')) {
     invocation.io.stderr.write(`This unit reads the topic from ${systemd.topicPath}.\n`)
-    return report(invocation, { unit }, [unit.trimEnd()])
+    return report(invocation, { unit, ...(second && { containers: second }) }, [
+      [unit, second].filter(Boolean).join('\n').trimEnd(),
+    ])
   }
   systemd.find()
   refuseRemoved(data)
@@ -75,6 +81,9 @@ export const install: Run = async (invocation) => {
     what: [
       `The node of ${data} runs as a service of ${user}, with ${settings}.`,
       ...(plan.replaced ? [`That replaces ${plan.replaced.unitPath}.`] : []),
+      ...(allowed
+        ? [`Whoever administers the cluster can run containers here${allowing(allowed)}.`]
+        : []),
       ...dropped,
     ],
     value: { unit: systemd.unitPath, data, user },
@@ -116,6 +125,7 @@ export const install: Run = async (invocation) => {
     await service.restart()
     if (isServing) await service.caughtUp()
   }
+  containers.apply(second, (path, text) => writeFile(path, text, 0o644))
   remember(invocation, plan)
   const { name, clusterId } = await service.ask((client) => client.status())
   return report(invocation, { name, unit: systemd.unitPath, data, user, changed: !isSame }, [
@@ -124,6 +134,9 @@ export const install: Run = async (invocation) => {
     `  data  ${data}`,
     `  with  ${settings}`,
     `  log   ${systemd.logCommand}`,
+    ...(allowed
+      ? [`It runs containers${allowing(allowed)}. Their log: ${systemd.logCommand}-containers`]
+      : []),
     advice`${clusterId === null ? 'It looks for the other nodes. ' : ''}As ${user}, see: ${onCluster('status')}`,
   ])
 }
@@ -160,6 +173,7 @@ export const uninstall: Run = async (invocation) => {
     again,
   ]
   if (reportsDryRun(invocation, { what, value: { data } })) return EXIT.ok
+  new ContainerService(systemd).remove()
   systemd.remove()
   // Remove the record of how the node was launched, so that hints no longer name the service.
   rmSync(join(data, LAUNCH_FILE), { force: true })
@@ -179,6 +193,10 @@ export const uninstall: Run = async (invocation) => {
     advice`To start it by hand as ${user}: ${commandOf('join')}`,
     again,
   ])
+}
+
+function allowing(allowed: readonly string[]): string {
+  return allowed.length === 0 ? '' : `, also with ${allowed.join(', ')}`
 }
 
 export function writeFile(path: string, text: string, mode: number): void {

@@ -30,7 +30,7 @@ export function keptOf(invocation: Invocation, { flags, env }: Settings): Settin
       ?.split(',')
       .map((one) => one.trim().replace(/^--/, '')) ?? []
   const removable = [
-    'config',
+    ...['config', 'containers', 'containers-allow'],
     'NODE_EXTRA_CA_CERTS',
     ...JOIN_FLAGS.map(({ flag }) => flag),
     ...Object.keys(env),

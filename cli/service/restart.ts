@@ -18,6 +18,7 @@ import { readNote } from '../connect/notes.ts'
 import { durationOf, openNode } from '../connect/with-client.ts'
 import { markIn } from '../node/stay-left.ts'
 import { stopNode } from '../node/stop.ts'
+import { ContainerService } from './containers.ts'
 import { accountOf } from './plan.ts'
 import { failedTrial, missingFile } from './startable.ts'
 import { commandFor, Systemd, UNIT, unitAt } from './systemd.ts'
@@ -163,10 +164,12 @@ export class Service {
    */
   async restart(): Promise<void> {
     const systemd = this.#systemd
-    systemd.control('stop', UNIT)
-    const other = await this.node()
-    if (other.live) await stopNode(other)
-    systemd.control('start', UNIT)
+    await new ContainerService(systemd).stopDuring(async () => {
+      systemd.control('stop', UNIT)
+      const other = await this.node()
+      if (other.live) await stopNode(other)
+      systemd.control('start', UNIT)
+    })
     const pid = systemd.pid()
     const endMs = performance.now() + LISTEN_MS_MAX
     for (let node = await this.node(); node.endpoint === null; node = await this.node()) {

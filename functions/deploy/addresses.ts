@@ -10,15 +10,22 @@ const FIRST_OWN_PORT = 7791
 
 export async function checkAddressesAreFree(
   access: Access,
-  { name, port, hosts }: Pick<FunctionRecord, 'name' | 'port' | 'hosts'>,
+  record: Pick<FunctionRecord, 'name' | 'port' | 'hosts' | 'bindings'>,
 ): Promise<void> {
-  if (port === null && hosts.length === 0) return
+  const { name, hosts } = record
+  const ports = portsOf(record)
+  if (ports.length === 0 && hosts.length === 0) return
   for (const otherName of await functionNames(access)) {
     const other = otherName === name ? null : await recordAt(access, otherName)
     const host = other?.hosts.find((one) => hosts.includes(one))
-    const taken = port !== null && other?.port === port ? `port ${port}` : host
+    const port = other && portsOf(other).find((one) => ports.includes(one))
+    const taken = port ? `port ${port}` : host
     if (taken) throw new UsageError(`${taken} belongs to the function ${otherName}: choose another`)
   }
+}
+
+function portsOf({ port, bindings }: Pick<FunctionRecord, 'port' | 'bindings'>): number[] {
+  return bindings.project?.ports.map(({ listen }) => listen) ?? (port === null ? [] : [port])
 }
 
 /** Returns a port that is neither a function's own nor the shared port of a host. */
@@ -26,7 +33,7 @@ export async function unclaimedPort(access: Access): Promise<number> {
   const [names, hosts] = await Promise.all([functionNames(access), hostsOf(access)])
   const records = await Promise.all(names.map((name) => recordAt(access, name)))
   const taken = [
-    ...records.map((one) => one?.port),
+    ...records.flatMap((one) => (one ? portsOf(one) : [])),
     ...hosts.map(({ url }) => Number(/:(\d+)$/.exec(url)?.[1])),
   ]
   let port = FIRST_OWN_PORT

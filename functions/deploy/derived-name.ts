@@ -39,6 +39,11 @@ export function checkReplacement(
 ): string[] {
   const { name, path } = plan
   const { recognised } = present.bindings
+  if (present.bindings.project && given.kind === null)
+    throw new UsageError(
+      `${name} is deployed as a Compose project, but ${path} is none`,
+      'To replace it by a site or a server, pass --kind. For a Worker, remove it first',
+    )
   const before = kindOf(present)
   const after = plan.server ? 'server' : plan.site ? 'site' : 'Worker'
   const isChange = before !== null && before !== after

@@ -7,14 +7,9 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Access } from '../../hosting/access.ts'
 import { hostsOf, type Presence } from '../host/presence.ts'
 import type { FunctionRecord } from '../store/record.ts'
+import { type HostOutcome, projectRollout } from './project-rollout.ts'
 
-export interface HostOutcome {
-  readonly node: string
-  /** Only `failed` fails the command: a host that is down takes the version when it is back. */
-  readonly state: 'serving' | 'failed' | 'unreachable'
-  readonly urls: readonly string[]
-  readonly reason: string | null
-}
+export type { HostOutcome }
 
 /** How long to wait for a host's report. A function's process alone may take 15 s to start. */
 const WAIT_MS_MAX = 25_000
@@ -31,6 +26,7 @@ export async function rollout(
   signal?: AbortSignal,
 ): Promise<HostOutcome[]> {
   if (record.stopped) return []
+  if (record.bindings.project) return projectRollout(access, record, signal)
   const startMs = performance.now()
   for (;;) {
     const [hosts, { members }] = await Promise.all([hostsOf(access), access.client.status()])

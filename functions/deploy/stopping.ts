@@ -7,6 +7,7 @@ import { persistently } from '../../client/admin/cluster-calls.ts'
 import type { Access } from '../../hosting/access.ts'
 import { hostsOf } from '../host/presence.ts'
 import type { FunctionRecord, Stopped } from '../store/record.ts'
+import { supervisorsOf } from '../store/supervisors.ts'
 import { exclusively, writeVersion } from '../store/versions.ts'
 import { Registry } from '../workerd/cluster/registry.ts'
 
@@ -37,7 +38,9 @@ export async function untilStopped(access: Access, name: string): Promise<void> 
     const isServed = (await hostsOf(access)).some(
       ({ functions }) => typeof functions?.[name]?.version === 'number',
     )
-    if (!isServed && !(await registry.list()).instances.some((one) => one.name === name)) return
+    const isRun = (await supervisorsOf(access)).some(({ projects }) => projects[name]?.isRunning)
+    if (!isServed && !isRun && !(await registry.list()).instances.some((one) => one.name === name))
+      return
   }
   throw new StillRunningError(
     'timeout',

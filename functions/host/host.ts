@@ -368,7 +368,9 @@ export class FunctionHost {
     signal: AbortSignal,
     reading: ReadOptions = {},
   ): Promise<void> {
-    const item = await storedAt(access, name, keyOf(name), reading)
+    const stored = await storedAt(access, name, keyOf(name), reading)
+    // A project runs in containers (projects/).
+    const item = stored?.record?.bindings.project ? null : stored
     const record = item?.record ?? null
     const isBuiltIn = record !== null && engineOf(record) === 'built-in'
     if (isBuiltIn && reading.consistency !== 'stale') await this.#prepareUser(access, record)

@@ -35,5 +35,5 @@ export async function lastStarted(
   const { version, codeOf } = started
   if (version >= newest.version || codeOf === newest.codeOf) return null
   const kept = (await storedAt(access, name, keyOfVersion(name, codeOf), STALE))?.record ?? null
-  return kept && { ...withSettingsOf(newest, kept), version }
+  return kept && !kept.bindings.project ? { ...withSettingsOf(newest, kept), version } : null
 }

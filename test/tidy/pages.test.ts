@@ -93,7 +93,7 @@ links('every source file and folder that a page names with its path exists', () 
   const named = pages.flatMap((page) =>
     [
       ...read(page).matchAll(
-        /`((?:base|options|directory|server|diagnosis|objects|functions(?!\/NAME)|protocol|client|discovery|hosting|volumes|backup|node|cli|test|bench)\/[\w./-]*)`/g,
+        /`((?:base|options|directory|server|diagnosis|objects|functions(?!\/NAME)|protocol|client|discovery|hosting|volumes|projects|backup|node|cli|test|bench)\/[\w./-]*)`/g,
       ),
     ].map(([, path = '']) => ({ page, path })),
   )

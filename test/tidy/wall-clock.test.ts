@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { codeOnly, projectFiles, read } from './source.ts'
 
 const PRODUCT =
-  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|hosting|volumes|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
+  /^(base|options|directory|server|diagnosis|objects|functions|protocol|client|discovery|hosting|volumes|projects|backup|node|cli|web|examples)\/.*\.(ts|tsx|js)$/
 const READING = /\bDate\.now\b|\bnew Date\b(\(\)|(?!\())|\btimeOrigin\b/g
 /** A time that is only printed or stored as text. */
 const STAMP = /\bnew Date\(\)\.to\w*String\(/g

@@ -1,4 +1,5 @@
 /** Starts the command of `run` on the volume, and watches it. */
+
 import { CommandError } from '../../base/command-error.ts'
 import { SYSTEM_CLOCK } from '../../client/coordination/clock.ts'
 import { linkedSignal, onAbort } from '../../client/signals.ts'
@@ -9,6 +10,7 @@ import { FileSystem } from '../fuse/file-system.ts'
 import { untilHung } from '../health.ts'
 import type { Launcher, RunEnd, Site } from '../launcher.ts'
 import { listeners, OwnTargets, reserveTargets } from '../targets.ts'
+import { titleOf } from './beside.ts'
 import type { Covers } from './covers.ts'
 import { OutputPipes } from './pipes.ts'
 import { Program } from './program.ts'
@@ -30,6 +32,7 @@ export interface CommandParts {
   /** Returns what the program must not see of this machine, at each of its starts. */
   readonly covers: () => Promise<Covers>
   readonly stopMs: number
+  readonly clusterId: string
   readonly say: (line: string) => void
 }
 
@@ -97,8 +100,17 @@ export class CommandLauncher implements Launcher {
     if (stop.aborted || term.ended.aborted) return { is: 'finished' }
     await using pipes = new OutputPipes(print)
     const ageMs = SYSTEM_CLOCK.measure()
+    const title = titleOf(term.store.name, this.#parts.clusterId) + folder.path
     const output = pipes.descriptors
-    const program = new Program({ ...session, command, folder: folder.path, env, covers, output })
+    const program = new Program({
+      ...session,
+      command,
+      folder: folder.path,
+      env,
+      covers,
+      output,
+      title,
+    })
     this.program = program
     const targets = new OwnTargets(program.processes, say)
     serve(targets)

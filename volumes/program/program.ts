@@ -70,7 +70,7 @@ const KEPT_BY_ROOT = [
   ],
   ...['net_bind_service', 'sys_chroot', 'audit_write', 'ipc_lock', 'sys_nice', 'sys_resource'],
 ]
-const WITHOUT_PRIVILEGES = [
+export const WITHOUT_PRIVILEGES = [
   ...['setpriv', '--pdeathsig=keep', '--inh-caps=-all', '--ambient-caps=-all'],
   ...(IS_ROOT ? [`--bounding-set=-all,+${KEPT_BY_ROOT.join(',+')}`] : []),
 ]
@@ -84,6 +84,8 @@ export interface ProgramParts extends Omit<SessionParts, 'device'> {
   readonly env: NodeJS.ProcessEnv
   readonly covers: Covers
   readonly cwd?: string
+  /** The name of its first process, by which `exec` finds it. */
+  readonly title?: string
   /** Its stdout and stderr. By default they are those of this process. */
   readonly output?: readonly (number | 'inherit')[]
 }
@@ -102,7 +104,7 @@ export class Program {
   #reports = ''
   #isStopping = false
 
-  constructor({ command, folder, env, covers, cwd, output, ...parts }: ProgramParts) {
+  constructor({ command, folder, env, covers, cwd, output, title = 'sh', ...parts }: ProgramParts) {
     const device = openSync('/dev/fuse', 'r+')
     const owner = `user_id=${process.getuid?.()},group_id=${process.getgid?.()}`
     const others = IS_ROOT ? ',allow_other' : ''
@@ -118,7 +120,15 @@ export class Program {
       ...mounts,
     ]
     const program = throughShell(command, env)
-    const supervise = [...WITHOUT_PRIVILEGES, '--', 'sh', '-c', SUPERVISE, 'sh', ...program.command]
+    const supervise = [
+      ...WITHOUT_PRIVILEGES,
+      '--',
+      'sh',
+      '-c',
+      SUPERVISE,
+      title,
+      ...program.command,
+    ]
     // In a session of its own, the program gets no Ctrl-C beside the SIGTERM of `stop`.
     this.#child = spawn(
       'setpriv',

@@ -5,7 +5,8 @@ import { PROVIDED } from '../../workerd/server-program.ts'
 import { AUTOLOADER, COMPUTED_LOAD, modulesLoadedBy } from './computed-modules.ts'
 import { placeOf, withoutComments } from './sources.ts'
 
-const OR_RUN = 'Or start the unchanged program with the command `run` (docs/guide/volumes.md)'
+const OR_RUN =
+  'Or deploy the unchanged program with a Dockerfile (docs/guide/projects.md), or start it with the command `run`'
 const STORE = `keep data in env.kv, D1 or R2 (docs/guide/servers.md), or in a database server. ${OR_RUN}`
 const ALTERNATIVES: readonly (readonly [RegExp, string])[] = [
   [/sqlite|libsql|level|lmdb|openKv|write|mkdir|remove|rename|create|copyFile|makeTemp/i, STORE],

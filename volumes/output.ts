@@ -66,7 +66,8 @@ export class OutputWriter {
     const { client, keys } = store
     if (this.#fresh.length === 0 || signal.aborted) return
     const adminToken = await tokenOf(client, 'admin')
-    const isNew = this.#pages === 0 || Math.sumPrecise(this.#page.map(sizeOf)) >= PAGE_CHARS
+    const isNew =
+      this.#pages === 0 || this.#page.reduce((sum, line) => sum + sizeOf(line), 0) >= PAGE_CHARS
     if (isNew) [this.#page, this.#pages] = [[], this.#pages + 1]
     const at = this.#fresh[0]?.at ?? ''
     if (this.#leftOut > 0) this.#page.push({ at, text: `(${this.#leftOut} lines are left out)` })

@@ -195,13 +195,8 @@ const textOf = (error: unknown): string => plain(failureOf(error).message)
 
 /** Services stop one after the other if they depend on each other. */
 function stopMsOf({ code }: Runnable): number {
-  const graces = Object.values(code.description.model.services).map(
-    ({ stop_grace_period: period }) =>
-      Math.sumPrecise(
-        `${period ?? `${GRACE_MS}ms`}`
-          .match(/[\d.]+[a-z]+/g)
-          ?.map((one) => parseDurationMs(one) ?? 0) ?? [],
-      ),
+  const periods = Object.values(code.description.model.services).flatMap(
+    ({ stop_grace_period: period = `${GRACE_MS}ms` }) => `${period}`.match(/[\d.]+[a-z]+/g) ?? [],
   )
-  return Math.ceil(Math.sumPrecise([GRACE_MS, ...graces]))
+  return Math.ceil(periods.reduce((sum, one) => sum + (parseDurationMs(one) ?? 0), GRACE_MS))
 }

@@ -1,8 +1,8 @@
 // timeout: 400 s
 // long
 /**
- * The last release and this version share a target. Each one's commands back up the other's node,
- * and each restores what the other has written.
+ * The last release and this version share a target. Both back up a node of the release, and each
+ * restores the other's backups of it. Once the node is upgraded, the release is refused.
  */
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -10,7 +10,14 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Repository } from '../../../backup/repository.ts'
-import { CLI, cleanUp, Running, TOPIC, temporaryDirectory } from '../../support/process/harness.ts'
+import {
+  CLI,
+  cleanUp,
+  eventually,
+  Running,
+  TOPIC,
+  temporaryDirectory,
+} from '../../support/process/harness.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 import { story } from '../../support/story.ts'
@@ -27,10 +34,10 @@ let app: AppNode
 
 test.after(cleanUp)
 
-async function run(cli: string, line: string, at = app): Promise<string> {
+async function run(cli: string, line: string, at = app, code = 0): Promise<string> {
   const env = { RAFT_P2P_DATA: at.node.options.data, RAFT_P2P_TOPIC: TOPIC }
   const running = new Running({ command: [process.execPath, cli, ...line.split(' ')], env })
-  assert.is((await running.ended(120_000)).code, 0, `${line}: ${running.tail()}`)
+  assert.is((await running.ended(120_000)).code, code, `${line}: ${running.tail()}`)
   return running.stdout + running.stderr
 }
 
@@ -77,41 +84,42 @@ step('both versions back up a node of the release', async () => {
   for (const cli of [OLD, CLI]) await run(cli, `backup run ${target}`)
 })
 
-step('both back it up after its upgrade, and the target has a mix of levels', async () => {
-  await app.raft('stop')
-  await app.node.running.ended()
-  app = app.with({ cli: CLI })
-  await app.node.ready()
-  for (const cli of [OLD, CLI]) await run(cli, `backup run ${target}`)
-  for (const cli of [OLD, CLI])
-    assert.match(await run(cli, `backup verify ${target}`), 'OK 4 backups')
-  const repository = await Repository.open({ location, key: null })
-  const records = (await repository.backups(await repository.names())).map((one) =>
-    repository.stateOf(one).configuration(),
-  )
-  assert.equal(
-    (await Promise.all(records)).map((one) => one?.featureLevel),
-    [5, 7, 7, 7],
-  )
-})
+step(
+  'only this version backs it up after its upgrade, and the target has a mix of levels',
+  async () => {
+    await app.raft('stop')
+    await app.node.running.ended()
+    app = app.with({ cli: CLI })
+    await app.node.ready()
+    await eventually('level 8', async () => (await app.node.status()).featureLevel === 8)
+    assert.match(await run(OLD, `backup run ${target}`, app, 1), 'Upgrade raft-p2p')
+    await run(CLI, `backup run ${target}`)
+    assert.match(await run(CLI, `backup verify ${target}`), 'OK 3 backups')
+    const repository = await Repository.open({ location, key: null })
+    const records = (await repository.backups(await repository.names())).map((one) =>
+      repository.stateOf(one).configuration(),
+    )
+    assert.equal(
+      (await Promise.all(records)).map((one) => one?.featureLevel),
+      [5, 7, 8],
+    )
+  },
+)
 
-step("each undoes from the other's restore points and backups", async () => {
-  assert.match(await run(CLI, 'points take'), /point 2\b/)
+step("this version undoes from the release's restore points and backups", async () => {
   await expectUndo(CLI, '--at 1')
-  await expectUndo(OLD, '--at 2')
   await expectUndo(CLI, `--from ${target} --at 1`)
-  await expectUndo(OLD, `--from ${target} --at 4`)
 })
 
 step("each restores the other's backups", async () => {
   for (const backup of [1, 3]) await expectRestored(CLI, backup)
-  for (const backup of [2, 4]) await expectRestored(OLD, backup)
+  await expectRestored(OLD, 2)
 })
 
 step('a prune of the release leaves the newest backup whole', async () => {
   await run(OLD, `backup prune ${target} --keep 1d:1d`)
   assert.match(await run(CLI, `backup verify ${target}`), /OK [12] backup/)
-  await expectRestored(CLI, 4)
+  await expectRestored(CLI, 3)
 })
 
 test.run()

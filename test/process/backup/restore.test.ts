@@ -285,9 +285,10 @@ test('a drill is silent, and stays apart from the living cluster', async () => {
   await ops.run(
     `raft-p2p deploy module ${module} && raft-p2p deploy ${projectOf('project', CALLER.replace('NAME', 'project'), {})}`,
   )
-  await ops.run(`raft-p2p functions allow project ${outside}`)
-  for (const name of ['project', 'module'])
+  for (const name of ['project', 'module']) {
+    await ops.run(`raft-p2p functions allow ${name} ${outside}`)
     await ask(0, `?to=http://${outside}/app`, 'reached', name)
+  }
   await ask(0, '', 'wound')
   const counts = (data: string) => ops.run(`raft-p2p list apps/busy/ --json --data ${data}`)
   await eventually(

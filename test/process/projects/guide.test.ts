@@ -1,3 +1,4 @@
+// timeout: 1200 s
 /** Follows docs/guide/projects.md from a laptop, which logs in to no member. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { hasEngines, Lab, type Machine } from './lab.ts'
-import { notesImage } from './notes.ts'
+import { inNotes, notesImage } from './notes.ts'
 
 const guide = suite('a Compose project')
 const test = hasEngines() ? guide : guide.skip
@@ -37,8 +38,7 @@ volumes:
   data:
 `
 const member = (at = 0) => lab.members.filter(({ isOn }) => isOn)[at] as Machine
-const sh = (line: string, machine = member()) =>
-  machine.get(8080, `/cgi-bin/sh?${Buffer.from(line).toHex()}`)
+const sh = (line: string, machine = member()) => inNotes(machine, 8080, line)
 
 guide.after(async () => {
   await lab?.close()
@@ -70,7 +70,7 @@ test('deploy starts it, with its mounts, and every member serves it privately', 
     'new',
   )
   assert.not.ok(existsSync(join(cwd, 'uploads/new')))
-  const fromOutside = `busybox wget -T 5 -qO- http://${member().host.address}:8080/ || echo refused`
+  const fromOutside = `{ exec 3<>/dev/tcp/${member().host.address}/8080 && printf 'GET / HTTP/1.0\\r\\n\\r\\n' >&3 && tail -n 1 <&3; } || echo refused`
   assert.is(await lab.laptop.sh(fromOutside), 'refused')
   await lab.raft('functions public notes')
   assert.is(await lab.laptop.sh(fromOutside), 'notes')
@@ -131,6 +131,7 @@ test('it survives a pulled plug without the registry, and leaves its last lines'
   )
   assert.match(await lab.raft('functions logs notes'), `${primary.name}  web: last words`)
   await primary.plugIn()
+  await primary.says('is a replica')
   assert.is(await sh('cat /data/last', primary), 'answered')
   assert.is(await primary.sh('docker ps -aq'), '')
 })

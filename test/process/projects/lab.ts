@@ -27,14 +27,17 @@ const pathOf = (name: string) =>
 export function hasEngines(): boolean {
   if (!natLabAllowed() || !mayMount()) return false
   const missing = PROGRAMS.find((one) => pathOf(one) === '')
-  if (missing !== undefined) console.log(`SKIP ${missing} is not installed`)
+  if (missing !== undefined) console.log(`SKIP ${missing} is not installed here`)
   return missing === undefined
 }
 
 const BOOT =
   'mount --make-rshared / && mount -t tmpfs none /run && hostname "$0" && echo up && while :; do sleep 1000; done'
 
+type Flags = Record<'supervisor' | 'engine', string[]>
+
 export class Machine {
+  readonly flags: Flags = { supervisor: [], engine: [] }
   readonly name: string
   readonly host: NatHost
   readonly home = temporaryDirectory()
@@ -88,10 +91,10 @@ export class Machine {
     await this.startEngine()
   }
 
-  async startEngine(flags: string[] = []): Promise<void> {
+  async startEngine(): Promise<void> {
     const quiet = ['--iptables=false', '--ip6tables=false', '--ip-masq=false', '--ip-forward=false']
     const own = ['--data-root', join(this.home, 'engine'), '--insecure-registry', this.registry]
-    this.engine = this.start(['dockerd', ...quiet, ...own, ...flags])
+    this.engine = this.start(['dockerd', ...quiet, ...own, ...this.flags.engine])
     await eventually(
       () => `the engine of ${this.name}: ${this.engine.tail()}`,
       () => this.engine.stderr.includes('API listen on'),
@@ -99,9 +102,17 @@ export class Machine {
     )
   }
 
-  async startSupervisor(flags: string[] = []): Promise<void> {
+  async startSupervisor(flags = this.flags.supervisor): Promise<void> {
     const own = ['--data', `${this.node?.options.data}`, '--folder', join(this.home, 'projects')]
     this.supervisor = this.start([...runtimeCommand('node'), 'supervise', ...own, ...flags])
+    this.supervisor.child.stderr?.on('data', (t) =>
+      process
+        .getBuiltinModule('fs')
+        .appendFileSync(
+          '/tmp/sup.log',
+          `${new Date().toISOString().slice(14, 22)} ${this.name} ${t}`,
+        ),
+    ) // DEBUG
     await this.says('this machine runs containers')
   }
 
@@ -131,7 +142,7 @@ export class Machine {
   async sh(line: string, cwd?: string): Promise<string> {
     const running = this.start(['bash', '-c', `set -eo pipefail; ${line}`], {}, cwd)
     running.child.stdin?.end()
-    assert.is((await running.waitForExit(180_000)).code, 0, `${line}: ${running.tail()}`)
+    assert.is((await running.ended(180_000)).code, 0, `${line}: ${running.tail()}`)
     return running.stdout.trim()
   }
 
@@ -185,22 +196,30 @@ export class Lab {
   registry!: Running
   topic = randomTopic()
 
-  static async start(count = 3): Promise<Lab> {
+  static async start({
+    count = 3,
+    ...flags
+  }: Partial<Flags & { count: number }> = {}): Promise<Lab> {
     const network = await createNatLab(Array(count + 1).fill('open'), 1)
     const lab = new Lab(network.hosts, network.close)
-    const { members, laptop } = lab
-    const args = ['--no-lan', '--expect', `${count}`, '--restore-points', 'off']
+    for (const one of lab.members) Object.assign(one.flags, flags)
+    await lab.#boot().catch((error) => lab.close().then(() => Promise.reject(error)))
+    return lab
+  }
+
+  async #boot(): Promise<void> {
+    const { members, laptop, topic } = this
+    const args = ['--no-lan', '--expect', `${members.length}`, '--restore-points', 'off']
     for (const one of members)
       one.node = one.host.start({
-        topic: lab.topic,
+        topic,
         data: temporaryDirectory(),
         args: [...args, '--name', one.name],
       })
     await Promise.all([...members, laptop].map((one) => one.boot()))
     await agreed(members.map(({ node }) => node as NodeProcess))
-    await lab.startRegistry()
+    await this.startRegistry()
     await Promise.all(members.map((one) => one.startSupervisor()))
-    return lab
   }
 
   private constructor(hosts: readonly NatHost[], close: () => Promise<void>) {
@@ -248,7 +267,7 @@ export class Lab {
     const env = { RAFT_P2P_TOPIC: this.topic, RAFT_P2P_CONNECT: connect, RAFT_P2P_TIMEOUT: '30s' }
     const running = this.laptop.start([...runtimeCommand('node'), ...words], env, cwd)
     running.child.stdin?.end(input)
-    const { code } = await running.waitForExit(300_000).catch((error) => {
+    const { code } = await running.ended(300_000).catch((error) => {
       throw new Error(`${error.message}\n${this.tails()}`)
     })
     return { code, stdout: running.stdout, stderr: running.stderr }
@@ -267,8 +286,13 @@ export class Lab {
   }
 
   async volume(name: string) {
-    const [member] = this.members.filter((one) => one.isOn && one.node?.running.exit === null)
-    return (await member?.node?.status())?.volumes?.find((one) => one.name === name)
+    const all = await Promise.all(
+      this.members.map(({ node }) => (node?.running.exit === null ? node.status() : null)),
+    )
+    const [newest] = all
+      .filter((one) => one !== null)
+      .sort((a, b) => b.appliedIndex - a.appliedIndex)
+    return newest?.volumes?.find((one) => one.name === name)
   }
 
   primaryOf(name: string, not?: Machine): Promise<Machine> {

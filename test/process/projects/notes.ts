@@ -2,7 +2,7 @@
 import { chmodSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeFiles } from '../../support/project-files.ts'
-import { type Lab, rootWith } from './lab.ts'
+import { type Lab, type Machine, rootWith } from './lab.ts'
 
 const SCRIPTS = {
   start: `#!/bin/sh
@@ -25,4 +25,9 @@ export function notesImage(lab: Lab): Promise<string> {
   })
   for (const name of Object.keys(SCRIPTS)) chmodSync(join(root, name), 0o755)
   return lab.push('notes:1', root, ['CMD ["/start"]', 'VOLUME /state', 'ENV PATH=/bin'])
+}
+
+/** Runs a line of the shell in the project that this machine serves at the port. */
+export function inNotes(machine: Machine, port: number, line: string): Promise<string> {
+  return machine.get(port, `/cgi-bin/sh?${Buffer.from(line).toHex()}`)
 }

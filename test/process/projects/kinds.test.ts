@@ -1,0 +1,135 @@
+// timeout: 1200 s
+/** What `deploy` makes of different folders. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
+import { type ProjectFiles, writeFiles } from '../../support/project-files.ts'
+import { hasEngines, Lab, type Machine } from './lab.ts'
+import { inNotes, notesImage } from './notes.ts'
+
+const kinds = suite('kinds of projects')
+const test = hasEngines() ? kinds : kinds.skip
+let lab: Lab
+let image = ''
+const folderOf = (files: ProjectFiles) => ({ cwd: writeFiles(temporaryDirectory(), files) })
+const sh = (port: number, line: string) => inNotes(lab.members[0] as Machine, port, line)
+
+kinds.after(async () => {
+  await lab?.close()
+  await cleanUp()
+})
+
+test('a Dockerfile is a project, whose image travels through the cluster', async () => {
+  lab = await Lab.start({ count: 2 })
+  image = await notesImage(lab)
+  const folder = folderOf({ Dockerfile: `FROM ${image}\nCOPY own /own\nEXPOSE 80\n`, own: 'built' })
+  assert.match(
+    await lab.raft('deploy built . --port 8081 --health /', folder),
+    /deployed built.*8081.*public/s,
+  )
+  await lab.raft('functions set built COLOUR blue')
+  assert.is(await sh(8081, 'echo stays >/state/file; cat /own; echo " $COLOUR"'), 'built blue')
+  writeFiles(folder.cwd, { own: 'again' })
+  await lab.raft('deploy built .', folder)
+  await lab.raft('volumes move built')
+  assert.is(await sh(8081, 'cat /state/file /own'), 'stays\nagain')
+  await lab.raft('functions rollback built')
+  assert.is(await sh(8081, 'cat /state/file /own'), 'stays\nbuilt')
+})
+
+test('the first deploy takes over the data of this machine, and leaves it', async () => {
+  const folder = folderOf({
+    'compose.yaml': `
+name: old_notes
+services:
+  web:
+    image: ${image}
+    ports: ["8082:80"]
+    volumes: ["data:/data", "./settings:/etc/settings"]
+    secrets: [key]
+    configs: [motd]
+volumes: { data: {} }
+secrets: { key: { file: ./key.txt } }
+configs: { motd: { content: "hello \${WHO}" } }`,
+    '.env': '\ufeffWHO=you\r\n',
+    settings: 'mine',
+    'key.txt': 'hidden',
+  })
+  const locally = (line: string) => lab.laptop.sh(`docker compose ${line}`, folder.cwd)
+  await locally('up -d')
+  await locally(
+    `exec -u app web sh -c 'until echo named >/data/a; do sleep 0.1; done; echo anonymous >/state/b; chmod 600 /data/a'`,
+  )
+  assert.match((await lab.attempt('deploy', folder)).stderr, /old_notes_data.*--take-data/s)
+  assert.match((await lab.attempt('deploy --take-data', folder)).stderr, 'docker compose stop')
+  await locally('stop')
+  assert.match(await lab.raft('deploy --take-data', folder), 'deployed old-notes')
+  const shown = await sh(
+    8082,
+    'cat /data/a /state/b /etc/settings /run/secrets/key /motd; stat -c " %u %a" /data/a',
+  )
+  assert.is(shown, 'named\nanonymous\nminehiddenhello you 999 600')
+  await sh(8082, 'rm /data/a')
+  assert.is(await locally('run --rm web cat /data/a'), 'named')
+})
+
+test('new projects spread over the members', async () => {
+  assert.is.not(await lab.primaryOf('old-notes'), await lab.primaryOf('built'))
+})
+
+test('what cannot move is refused with its line and a remedy', async () => {
+  const folder = folderOf({
+    'docker-compose.yml': `services:
+  dns:
+    image: ${image}
+    privileged: true
+    ports:
+      - "53:53/tcp"
+      - "53:53/udp"
+    volumes:
+      - /etc/localtime:/etc/localtime:ro
+      - /srv/media:/media
+      - /var/run/docker.sock:/var/run/docker.sock
+`,
+  })
+  const { code, stderr } = await lab.attempt('deploy dns . --dry-run', folder)
+  assert.is(code, 2)
+  const lines = stderr.split('\n').flatMap((one) => /yml:(.*)/.exec(one)?.[1] ?? [])
+  assert.equal(lines, [
+    '4: dns has privileged. Remove that line, or let each member allow it with --containers-allow privileged.',
+    '7: dns publishes the UDP port 53, but only TCP moves with a project. Remove that line.',
+    "10: dns mounts /srv/media, which would stay behind when the project moves. Use a named volume or a path in the project's folder, or let each member allow it with --containers-allow /srv/media.",
+    "11: dns mounts Docker's socket. Remove that line, or let each member allow it with --containers-allow docker-socket.",
+  ])
+})
+
+test('a folder that is an app stays one, unless --kind says otherwise', async () => {
+  const folder = folderOf({ 'index.html': '', Dockerfile: `FROM ${image}\n` })
+  assert.match(await lab.raft('deploy page . --dry-run', folder), 'static site')
+  assert.match(
+    await lab.raft('deploy page . --dry-run --kind project', folder),
+    'Compose project page',
+  )
+  assert.match(await lab.raft('deploy built . --dry-run', folder), 'Compose project built')
+  const site = folderOf({ 'index.html': '' })
+  assert.match(
+    (await lab.attempt('deploy built .', site)).stderr,
+    'is deployed as a Compose project',
+  )
+})
+
+test('an image for another architecture replaces nothing', async () => {
+  const other = `${lab.laptop.registry}/other:1`
+  await lab.laptop.sh(
+    `head -c 1024 /dev/zero | docker import --platform linux/s390x - ${other} && docker push -q ${other}`,
+  )
+  const folder = folderOf({
+    'compose.yaml': `services: { app: { image: "${other}", ports: ["8081:80"] } }`,
+  })
+  const { code, stderr } = await lab.attempt('deploy built .', folder)
+  assert.is(code, 1)
+  assert.match(stderr, /app has no image for linux.*runs as version/s)
+  assert.is(await sh(8081, 'cat /own'), 'built')
+})
+
+kinds.run()

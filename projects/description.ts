@@ -83,6 +83,8 @@ export interface Description extends StoredProject {
   readonly templates: readonly Template[]
   /** The values that the variables of the templates had on the deploying machine. */
   readonly variables: Readonly<Record<string, string>>
+  /** The services that get every setting and secret, as they would from their `env_file`. */
+  readonly withEnvFile: readonly string[]
   /** By service. */
   readonly images: Readonly<Record<string, Image>>
   /** The paths in the volume that a version has had, and that get no first data again. */
@@ -108,6 +110,7 @@ export function variablesIn(value: unknown): string[] {
 /** Only these values are interpolated on a member, because no rule of policy.ts reads them. */
 export function mayBeTemplate(at: readonly string[]): boolean {
   const [kind, , field, inner, ...deeper] = at
+  if (at.includes('__proto__') || at[1] === undefined || at[1] in {}) return false
   if (kind === 'configs') return field === 'content' && inner === undefined
   if (kind !== 'services' || deeper.length > 0) return false
   if (inner === undefined) return field === 'command' || field === 'entrypoint'
@@ -133,14 +136,16 @@ export interface PublishedPort {
   readonly isLocal?: true
 }
 
-/** A port without a published number keeps its own, and a range gives its first. */
+/** A port without a published number keeps its own. Those that stay on loopback come last. */
 export function portsOf({ services }: Model): PublishedPort[] {
-  return Object.entries(services).flatMap(([service, { ports = [] }]) =>
-    ports.map(({ target, published, host_ip: host = '' }) => ({
-      listen: Number.parseInt(published ?? '', 10) || target,
-      service,
-      target,
-      ...(!['', '0.0.0.0', '::'].includes(host) && { isLocal: true as const }),
-    })),
-  )
+  return Object.entries(services)
+    .flatMap(([service, { ports = [] }]) =>
+      ports.map(({ target, published, host_ip: host = '' }) => ({
+        listen: Number.parseInt(published ?? '', 10) || target,
+        service,
+        target,
+        ...(!['', '0.0.0.0', '::'].includes(host) && { isLocal: true as const }),
+      })),
+    )
+    .sort((a, b) => Number('isLocal' in a) - Number('isLocal' in b))
 }

@@ -112,10 +112,11 @@ function* unknownIn(
   known: readonly string[],
 ): Generator<Refusal> {
   for (const key of Object.keys(fields).filter((one) => !known.includes(one))) {
-    const remedy =
-      key === 'external'
-        ? `${REMOVE}. A project has only what it declares itself, because it moves between machines`
-        : REMOVE
+    const ofExternal =
+      at[0] === 'volumes'
+        ? `Give it \`name: ${(fields as Resource).name}\` instead, and deploy with --take-data where that volume is`
+        : `${REMOVE}. A project has only what it declares itself, because it moves between machines`
+    const remedy = key === 'external' ? ofExternal : REMOVE
     yield { at: [...at, key], problem: `${[...at, key].join('.')} is not supported`, remedy }
   }
 }

@@ -114,6 +114,16 @@ export class AppUndo {
       undo.#last = (await undo.#firstRecordIn(later)) ?? undo.#old
     }
     const present = await recordAt(access, to)
+    // The data of a project is a volume, which would stay as the newer code has left it.
+    if (
+      present?.bindings.project ||
+      (undo.#old.bindings.project && (present !== null || from !== to))
+    )
+      throw new CommandError(
+        'unsafe',
+        `undo app can only bring back a project that is removed, but ${from} is deployed or would be copied`,
+        advice`For its data, see: ${onCluster(`undo volume ${from} --dry-run`)}. For its code too, first run \`functions stop\`, and afterwards \`functions rollback\` and \`functions start\``,
+      )
     const codeOf = (one: FunctionRecord): string =>
       JSON.stringify([one.code, one.bundle, one.bindings])
     undo.#planned = present

@@ -58,10 +58,17 @@ export async function targetOf(
 
 async function volumeTarget({ client }: Access, given: string): Promise<Target> {
   const [, to = given, digits] = /^(.*):(\d+)$/.exec(given) ?? []
-  const port = digits === undefined ? undefined : Number(digits)
-  const { ports } = (await client.status()).volumes?.find(({ name }) => name === to) ?? {}
+  const { ports, isProject } =
+    (await client.status()).volumes?.find(({ name }) => name === to) ?? {}
   if (ports === undefined)
     throw new CommandError('not-found', `there is no volume ${to}`, 'Start it first, with `run`')
+  // The ports of a project have no order, and the next deploy may add one.
+  if (isProject && digits === undefined && ports.length > 1)
+    throw new UsageError(
+      `the domain needs one port of ${to}, but it has ${ports.join(', ')}`,
+      `Name one, as in --volume ${to}:${ports[0]}`,
+    )
+  const port = digits === undefined ? isProject && ports[0] : Number(digits)
   if (ports.length > 0 && (port === undefined || ports.includes(port)))
     return { kind: 'volume', to, ...(port && { port }) }
   throw new UsageError(

@@ -119,12 +119,13 @@ async function stateAfterFailure(
   )
     await pause(POLL_MS)
   const started = await startedOf(access, name)
-  if (started === null || started.codeOf === codeOf)
-    return advice`It stays deployed, and the members keep trying. See: ${onCluster(`functions logs ${name}`)}`
   let now = await presentOf(access, name)
+  if (started === null || (started.codeOf === codeOf && now.codeOf === codeOf))
+    return advice`It stays deployed, and the members keep trying. See: ${onCluster(`functions logs ${name}`)}`
   // No member could fetch it, so the earlier code has never stopped.
   if (now.version === version)
     now = await rollBackApp(access, name, { to: started.codeOf, ifVersion: version })
+  if (now.codeOf > codeOf) return `Version ${now.version} is deployed now`
   const isBack = (await rollout(access, now)).every(({ state }) => state !== 'failed')
   return isBack
     ? `The code of version ${now.codeOf} runs as version ${now.version}, with the data from before`

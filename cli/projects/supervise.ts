@@ -1,4 +1,5 @@
 /** `raft-p2p supervise`: runs the Compose projects beside a node. */
+
 import { mkdirSync, realpathSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
 import { acquireLock } from '../../directory/lock.ts'
@@ -6,6 +7,8 @@ import { nodeDisk } from '../../directory/node-disk.ts'
 import { leaseMsFor } from '../../hosting/lease.ts'
 import { MASKED_PHRASE } from '../../options/topic.ts'
 import { Engine } from '../../projects/member/engine.ts'
+import { sweep } from '../../projects/member/fence.ts'
+import { startsIn } from '../../projects/member/project.ts'
 import { Supervisor } from '../../projects/member/supervisor.ts'
 import { allowedIn } from '../../projects/policy.ts'
 import { CommandError, EXIT, type Run, textFlag } from '../command.ts'
@@ -34,7 +37,6 @@ export const supervise: Run = async (invocation) => {
   tuneV8()
   const say = (name: string, line: string): void =>
     void invocation.io.stderr.write(`${name}: ${escapeControls(line, 'layout')}\n`)
-  const engine = await Engine.find()
   const given = textFlag(invocation, 'folder') ?? PROJECTS_FOLDER
   // The files of the projects keep their modes, so this folder hides them from other users.
   mkdirSync(given, { recursive: true })
@@ -46,6 +48,9 @@ export const supervise: Run = async (invocation) => {
       ? new CommandError('locked', `another supervisor uses ${folder}`)
       : error
   })
+  // What a killed supervisor has left must end, even if neither Docker nor the cluster answers.
+  await sweep(startsIn(folder))
+  const engine = await Engine.find()
   const stop = new AbortController()
   await waitForNode(invocation)
   await withClient(

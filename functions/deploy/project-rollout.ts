@@ -21,7 +21,7 @@ const OTHERS_MS_MAX = 5000
 /** It has no time limit, because the images may take long to arrive. */
 export async function projectRollout(
   access: Access,
-  { name, version }: FunctionRecord,
+  { name, version, codeOf }: FunctionRecord,
   signal?: AbortSignal,
 ): Promise<HostOutcome[]> {
   for (let othersUntilMs = Number.POSITIVE_INFINITY; ; await pause(POLL_MS, null, { signal })) {
@@ -39,10 +39,16 @@ export async function projectRollout(
     if (failed?.version === version) return [outcome('the primary', 'failed', failed.text)]
     if (all.every(({ unfit }) => unfit !== undefined))
       return all.map(({ node, unfit }) => outcome(node, 'failed', unfit))
+    const present = await recordAt(access, name)
+    if (present !== null && present.codeOf !== codeOf && present.version > version) {
+      // A failure is stored before the version that takes it back.
+      if ((await failedStartOf(access, name))?.version === version) continue
+      return [outcome('the primary', 'failed', `version ${present.version} has replaced it`)]
+    }
     const isOver =
       all.some(({ serves = 0 }) => serves >= version) ||
       (await access.client.get(volumeKeysOf(name).stopped)) !== null ||
-      !isRun(await recordAt(access, name))
+      !isRun(present)
     if (!isOver) continue
     othersUntilMs = Math.min(othersUntilMs, performance.now() + OTHERS_MS_MAX)
     if (all.some((one) => one.version === undefined) && performance.now() < othersUntilMs) continue

@@ -1,4 +1,5 @@
 /** Deploys a Compose project: `planProject` changes nothing, and `apply` stores the version. */
+
 import { randomBytes } from 'node:crypto'
 import { CommandError, UsageError } from '../../base/command-error.ts'
 import { encodeJson } from '../../base/json.ts'
@@ -11,6 +12,7 @@ import { type FunctionRecord, NO_BINDINGS } from '../../functions/store/record.t
 import { type SupervisorStatus, supervisorsOf } from '../../functions/store/supervisors.ts'
 import { addVersion, presentOf } from '../../functions/store/versions.ts'
 import type { Access } from '../../hosting/access.ts'
+import { RaftError } from '../../protocol/errors.ts'
 import { checkVolumeName } from '../../volumes/name.ts'
 import { requireSettings } from '../../volumes/settings.ts'
 import { VolumeStore } from '../../volumes/store.ts'
@@ -85,7 +87,7 @@ export async function planProject(
   else requireSettings(name, base, PROJECT_SETTINGS)
   checkStillKept(present, NO_BINDINGS, await othersOf(access, name))
   const isProject = present.version > 0 && present.bindings.project !== undefined
-  const before = isProject ? await descriptionOf(client, present).catch(() => null) : null
+  const before = isProject ? await descriptionOf(client, present).catch(nullIfLost) : null
   const home = present.bindings.project?.home ?? leastBusy(fit)
   const bindingsOf = (): FunctionRecord['bindings'] => {
     const ports = portsOf(model).map(({ listen, isLocal }) => ({
@@ -155,6 +157,12 @@ export async function planProject(
     )
   }
   return { present, notes, apply }
+}
+
+/** A deploy is the remedy for a version whose blobs are lost. */
+function nullIfLost(error: unknown): null {
+  if (error instanceof RaftError) throw error
+  return null
 }
 
 /** Returns the members that allow the project. Throws if there is none. */
@@ -236,7 +244,9 @@ async function sourcesOf(
   return { sources, notes }
 }
 
-/** A project with only a Dockerfile publishes the TCP ports of EXPOSE. `--port` is for the first. */
+/**
+ * A project with only a Dockerfile publishes the TCP ports of EXPOSE. `--port` is for the first.
+ */
 function exposedPorts(
   facts: ImageFacts | undefined,
   { port, warn }: ProjectChoices,

@@ -26,7 +26,7 @@ const SPENT_KEYS = ['build', 'develop', 'profiles', 'pull_policy', 'env_file', '
 const OF_PROGRAMS = /^((DOCKER|COMPOSE|BUILDX|BUILDKIT|LD|DYLD|XDG)_.*|PATH|HOME|.*_PROXY)$/i
 export const ONLY_SERVICE = 'app'
 
-export type Reading = Pick<Description, 'model' | 'templates' | 'variables'> & {
+export type Reading = Pick<Description, 'model' | 'templates' | 'variables' | 'withEnvFile'> & {
   /** The model as Compose has printed it, with absolute paths and the builds. */
   readonly local: Model
 }
@@ -41,6 +41,7 @@ export class ProjectFolder {
   readonly path: string
   /** It is undefined for a folder with only a Dockerfile. */
   readonly file: string | undefined
+  #name: string | undefined
   #raw: Promise<Model> | undefined
 
   constructor(given: string) {
@@ -48,10 +49,11 @@ export class ProjectFolder {
     this.file = composeFileIn(given)
   }
 
-  /** The name that Compose gives the project. */
+  /** The name that Compose gives the project. The file may need variables of the cluster. */
   async name(): Promise<string> {
-    const own = this.file ? (await this.#uninterpolated()).name : nameOfFolder(this.path, () => {})
-    return (own ?? basename(this.path)).replaceAll('_', '-')
+    if (this.file === undefined) return nameOfFolder(this.path, () => {}) ?? basename(this.path)
+    this.#name ??= (await this.#config([]).catch(() => this.#uninterpolated())).name
+    return this.#name.replaceAll('_', '-')
   }
 
   /** `given` has the settings and secrets of the cluster, which count before `.env`. */
@@ -69,6 +71,11 @@ export class ProjectFolder {
         warn(`the variable ${name} is not set, and counts as empty`)
     }
     const local = await this.#config([], { env, progress })
+    if (local.name !== (this.#name ?? local.name))
+      throw new UsageError(
+        `the name of a project must be known without its settings, but that of ${this.file} is not`,
+        'Give a name before the folder',
+      )
     const model = this.#portable(local)
     const templates = [...templatesIn(raw, model)]
     // A secret of the cluster must not stay in the version, where `functions unset` would miss it.
@@ -77,7 +84,8 @@ export class ProjectFolder {
       Object.values(all ?? {}).flatMap((one) => one.environment ?? []),
     )
     const variables = await this.#valuesOf([...variablesIn(templates), ...fromEnv.map(String)])
-    return { local, model, templates, variables }
+    const withEnvFile = Object.keys(model.services).filter((name) => raw.services[name]?.env_file)
+    return { local, model, templates, variables, withEnvFile }
   }
 
   /** Returns the file and line of a refusal, as far as its keys can be found in that order. */

@@ -3,7 +3,7 @@
  * reads it, because it belongs to the users of the containers.
  */
 import { createHash, randomUUID } from 'node:crypto'
-import { existsSync, readdirSync, statSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { CommandError } from '../../base/command-error.ts'
 import { SEEDS_PREFIX } from '../../protocol/volumes.ts'
@@ -31,13 +31,16 @@ interface Container {
 /** A tar file without entries. */
 const EMPTY_TAR = Buffer.alloc(1024)
 
-/** Returns the writable relative mounts that have files. A nested one comes with its parent. */
+/**
+ * Returns the writable relative mounts that exist, if only for their owner. A nested one comes with
+ * its parent.
+ */
 export function mountedSources(root: string, model: Model): Source[] {
   const all = mountsOf(model).flatMap(([service, mount]): Source[] => {
     const path = mount.type === 'bind' ? dataPathOf(model, service, mount) : null
     const shown = unescaped(`${mount.source}`)
     const source = join(root, shown)
-    return path !== null && hasFiles(source) ? [{ path, type: 'bind', source, shown }] : []
+    return path !== null && existsSync(source) ? [{ path, type: 'bind', source, shown }] : []
   })
   return unique(all).filter(
     (one) => !all.some(({ path }) => path !== one.path && isWithin(one.path, path)),
@@ -112,15 +115,6 @@ export async function uploadSeed(
   } finally {
     await docker(['rm', name]).catch(() => {})
     await docker(['rmi', image]).catch(() => {})
-  }
-}
-
-function hasFiles(path: string): boolean {
-  try {
-    return existsSync(path) && (!statSync(path).isDirectory() || readdirSync(path).length > 0)
-  } catch {
-    // The folder of a database is often closed to this user.
-    return true
   }
 }
 

@@ -1,5 +1,7 @@
 /** Makes the Compose file that one start of a project runs. Pure. */
+
 import { posix } from 'node:path'
+import { START_MS_MAX } from '../../volumes/health.ts'
 import {
   type Description,
   escaped,
@@ -29,6 +31,8 @@ export interface Surroundings {
   readonly images: Readonly<
     Record<string, { readonly tag: string; readonly volumes: readonly string[] }>
   >
+  /** Gives each health check long for its first success, as a database needs for its recovery. */
+  readonly isPatient: boolean
   /** The settings and secrets. */
   readonly variables: Readonly<Record<string, string>>
 }
@@ -37,7 +41,7 @@ export interface Surroundings {
 const LOGGING = { driver: 'local', options: { 'max-size': '5m', 'max-file': '2' } }
 
 export function composeFileOf(
-  { model: given, templates }: Description,
+  { model: given, templates, withEnvFile }: Description,
   around: Surroundings,
 ): object {
   const model = structuredClone(given)
@@ -100,7 +104,7 @@ export function composeFileOf(
       .filter((target) => !covered.some((one) => posix.relative(one, target) === ''))
       .map((target): Mount => ({ type: 'volume', target: escaped(target) }))
     const given = Object.entries(variables).filter(
-      ([key]) => Object.hasOwn(environment, key) || !named.has(key),
+      ([key]) => Object.hasOwn(environment, key) || !named.has(key) || withEnvFile.includes(name),
     )
     const { resources, replicas } = (deploy ?? {}) as Record<string, unknown>
     return {
@@ -108,6 +112,10 @@ export function composeFileOf(
       image: tag,
       restart: 'no',
       logging: LOGGING,
+      ...(around.isPatient &&
+        !service.healthcheck?.disable && {
+          healthcheck: { ...service.healthcheck, start_period: `${START_MS_MAX}ms` },
+        }),
       deploy: { resources, replicas },
       labels: { ...(service.labels as object), ...labels },
       environment: {

@@ -113,6 +113,14 @@ export class Containers implements Targets {
     return socket ? { socket, isOwn: () => isRunning(container as Container) } : null
   }
 
+  /** Returns a service that publishes ports, and listens on none of them. */
+  async deafService(): Promise<string | undefined> {
+    const deaf = new Set(portsOf(this.#model).map(({ service }) => service))
+    for (const { service, listen } of portsOf(this.#model))
+      if ((await this.dial(listen))?.socket.destroy()) deaf.delete(service)
+    return [...deaf][0]
+  }
+
   async refresh(signal?: AbortSignal): Promise<void> {
     for (const one of this.#all) {
       const facts = await this.#engine.ask<Facts>(
@@ -134,11 +142,9 @@ export class Containers implements Targets {
     }
   }
 
-  /** Throws Unhealthy. While `isStarting`, only a restart policy brings a failed container back. */
-  async tend(isStarting: boolean, signal: AbortSignal): Promise<void> {
+  /** Throws Unhealthy. In new code, only a restart policy excuses a container that fails. */
+  async tend(isNew: boolean, signal: AbortSignal): Promise<void> {
     await this.refresh(signal)
-    if (this.#all.every((one) => this.#isDone(one)))
-      throw new Unhealthy('has no service that keeps running')
     for (const one of this.#all) {
       const { Status, Health, ExitCode, OOMKilled } = (one.facts as Facts).State
       const check = Health?.Log?.at(-1)?.Output.trim()
@@ -146,18 +152,22 @@ export class Containers implements Targets {
         if (check) this.#print(one.service, `its health check prints: ${check}`)
         throw new Unhealthy(`has an unhealthy service, ${one.service}`)
       }
+      const how = OOMKilled ? 'for lack of memory' : `with exit code ${ExitCode}`
+      const failure = `has a service, ${one.service}, that ends ${how}`
+      if (isNew && Status === 'exited' && ExitCode !== 0 && this.#policyOf(one) === 'no')
+        throw new Unhealthy(failure)
       if (isRunning(one) || this.#isDone(one)) continue
       if (one.downMs === null) {
-        const how = OOMKilled ? 'for lack of memory' : `with exit code ${ExitCode}`
         one.failures = one.upMs() > STEADY_MS ? 1 : one.failures + 1
         one.downMs = SYSTEM_CLOCK.measure()
-        if (one.failures === FAILURES_MAX || (isStarting && this.#policyOf(one) === 'no'))
-          throw new Unhealthy(`has a service, ${one.service}, that ends ${how}`)
+        if (one.failures === FAILURES_MAX) throw new Unhealthy(failure)
         this.#print(one.service, `it has ended ${how}, and is started again`)
       }
       if (one.downMs() >= RESTART_MS * 2 ** (one.failures - 1))
         await this.#engine.ask('POST', `/containers/${one.id}/start`, undefined, signal)
     }
+    if (this.#all.every((one) => this.#isDone(one)))
+      throw new Unhealthy('has no service that keeps running')
   }
 
   /** Waits for the output of the containers that have ended. It never rejects. */
@@ -174,13 +184,12 @@ export class Containers implements Targets {
     return { none: 'no', any: 'always' }[condition ?? ''] ?? condition ?? restart ?? 'no'
   }
 
+  /** As in Docker, a job without a restart policy stays ended, whatever its exit code. */
   #isDone(one: Container): boolean {
     const { Status, ExitCode } = one.facts?.State ?? {}
-    return (
-      Status === 'exited' &&
-      ExitCode === 0 &&
-      !/^(always|unless-stopped)$/.test(this.#policyOf(one))
-    )
+    const policy = this.#policyOf(one)
+    if (Status !== 'exited' || policy === 'always' || policy === 'unless-stopped') return false
+    return ExitCode === 0 || (policy === 'no' && !this.#model.services[one.service]?.ports?.length)
   }
 
   async #read({ id, service, facts }: Container, sinceSeconds: number): Promise<void> {

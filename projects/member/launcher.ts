@@ -104,7 +104,9 @@ export class ProjectLauncher implements Launcher {
     return found !== undefined && found.projects[name]?.unfit === undefined
   }
 
-  /** Resolves when the containers must be replaced. A version that leaves them is served as it is. */
+  /**
+   * Resolves when the containers must be replaced. A version that leaves them is served as it is.
+   */
   async #untilChanged(first: Wanted, { term }: Site, signal: AbortSignal): Promise<void> {
     const identityOf = (one: Wanted): string =>
       JSON.stringify(one.is === 'runnable' ? [one.code.id, one.code.codeOf, one.variables] : one.is)
@@ -144,7 +146,7 @@ export class ProjectLauncher implements Launcher {
       }
       await runContainers({
         ...this.#parts,
-        ...{ site, wanted, stop, isUnproven, stopMs: this.stopMs },
+        ...{ site, wanted: { ...wanted, trial }, stop, isUnproven, stopMs: this.stopMs },
         ready: async (containers) => {
           if (isUnproven) await site.gate.opened().then(() => noteHealthy(term, record))
           servedMs = SYSTEM_CLOCK.measure()

@@ -1,5 +1,8 @@
 /** Fetches the images and files of a version ahead, so that a takeover needs no registry. */
+
 import fs from 'node:fs'
+import { BlockList, isIP } from 'node:net'
+import { networkInterfaces } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { CommandError } from '../../base/command-error.ts'
@@ -7,7 +10,13 @@ import type { Client } from '../../client/client.ts'
 import { type BlobId, loadBlob } from '../../functions/store/blobs.ts'
 import { type LoadPiece, openerOf } from '../../functions/store/project.ts'
 import type { FunctionRecord } from '../../functions/store/record.ts'
-import { type Description, descriptionOf, type Image, type SavedImage } from '../description.ts'
+import {
+  type Description,
+  descriptionOf,
+  type Image,
+  type Model,
+  type SavedImage,
+} from '../description.ts'
 import { docker, execute, inspectImage, platformOf } from '../docker.ts'
 import { isWithin } from '../places.ts'
 import { refusalsOf } from '../policy.ts'
@@ -46,6 +55,7 @@ export async function prepare(parts: PrepareParts, record: FunctionRecord): Prom
       'not-permitted',
       `${refusal.problem}${refusal.consent ? `, and --containers-allow lacks ${refusal.consent}` : ''}`,
     )
+  requireOwnSubnets(description.model)
   const id = idOf(record)
   const open = openerOf(record, (piece) => loadBlob(client, record.name, piece))
   const images: Record<string, Prepared['images'][string]> = {}
@@ -87,6 +97,33 @@ export async function forgetAllBut(
       () => {},
     )
   }
+}
+
+/** Docker would route such a subnet to the project, and so cut the member off. */
+function requireOwnSubnets({ networks = {} }: Model): void {
+  const own = Object.entries(networkInterfaces()).flatMap(([name, all = []]) =>
+    /^(br-[\da-f]{12}|veth.*)$/.test(name) ? [] : all,
+  )
+  for (const { ipam } of Object.values(networks))
+    for (const { subnet = '' } of (ipam as { config?: { subnet?: string }[] } | undefined)
+      ?.config ?? []) {
+      const found = own.find(({ cidr }) => covers(subnet, `${cidr}`) || covers(`${cidr}`, subnet))
+      if (found)
+        throw new CommandError(
+          'unsafe',
+          `its subnet ${subnet} overlaps the machine's network ${found.cidr}`,
+        )
+    }
+}
+
+function covers(subnet: string, other: string): boolean {
+  const [address = '', prefix] = subnet.split('/')
+  const [inner = ''] = other.split('/')
+  if (isIP(address) === 0 || isIP(address) !== isIP(inner)) return false
+  const family = isIP(address) === 4 ? 'ipv4' : 'ipv6'
+  const list = new BlockList()
+  list.addSubnet(address, Number(prefix), family)
+  return list.check(inner, family)
 }
 
 function lacking(service: string, platform: string): CommandError {

@@ -1,4 +1,6 @@
-/** One machine's part in a project: it serves its ports, keeps a copy, and may become the primary. */
+/**
+ * One machine's part in a project: it serves its ports, keeps a copy, and may become the primary.
+ */
 import { hash } from 'node:crypto'
 import { join } from 'node:path'
 import { failureOf } from '../../base/command-error.ts'
@@ -35,7 +37,9 @@ export interface Machine {
 
 const RETRY_MS = 5000
 
-/** Returns the name in Docker. It tells the project from an earlier one, and from another cluster's. */
+/**
+ * Returns the name in Docker. It tells the project from an earlier one, and from another cluster's.
+ */
 export function ownerOf({ name, projectKey = '' }: FunctionRecord): string {
   return `${name}-${hash('sha256', projectKey).slice(0, 8)}`
 }

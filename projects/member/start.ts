@@ -35,7 +35,9 @@ const POLL_MS = { starting: 250, serving: 2000 }
 /** A container without a health check counts as healthy when it has run this long. */
 const PROOF_MS = 3000
 
-/** Resolves after the stop. Throws Unhealthy if the containers fail, and else if the machine does. */
+/**
+ * Resolves after the stop. Throws Unhealthy if the containers fail, and else if the machine does.
+ */
 export async function runContainers(parts: StartParts): Promise<void> {
   const { engine, owner, starts, site, wanted, stop } = parts
   const { description, images, files } = wanted.code
@@ -51,6 +53,7 @@ export async function runContainers(parts: StartParts): Promise<void> {
     const pins = new Map<string, string>()
     const file = composeFileOf(description, {
       ...{ owner, images, files, variables: wanted.variables, id: fence.id, volume: fence.volume },
+      isPatient: wanted.trial === null,
       labels: { [START_LABEL]: fence.id },
       pin: (path) => pins.getOrInsertComputed(path, () => fence.pinned(pins.size)),
     })
@@ -86,7 +89,8 @@ export async function runContainers(parts: StartParts): Promise<void> {
     const [port = 0] = containers.ports
     const probe =
       description.health === null ? null : { targets: containers, port, path: description.health }
-    if (parts.isUnproven) await untilHealthy(containers, probe, signal)
+    if (parts.isUnproven)
+      await untilHealthy(containers, probe, wanted.started?.codeOf !== wanted.code.codeOf, signal)
     signal.throwIfAborted()
     await parts.ready(containers)
     await watch(containers, probe, site, signal)
@@ -145,25 +149,22 @@ async function untilUp(
 async function untilHealthy(
   containers: Containers,
   probe: Probe | null,
+  isNew: boolean,
   signal: AbortSignal,
 ): Promise<void> {
-  const listens = async (): Promise<boolean> => {
-    for (const port of containers.ports)
-      if ((await containers.dial(port))?.socket.destroy()) return true
-    return containers.ports.length === 0
-  }
   for (const ageMs = SYSTEM_CLOCK.measure(); ; await SYSTEM_CLOCK.wait(POLL_MS.starting, signal)) {
-    await containers.tend(true, signal)
-    const isWell = containers.wellMs >= PROOF_MS
-    if (isWell && (await (probe === null ? listens() : answers(probe)))) return
-    if (ageMs() < START_MS_MAX) continue
-    const lack = !isWell
-      ? 'is not healthy'
-      : probe === null
-        ? 'listens on none of its ports'
-        : `does not answer ${probe.path}`
-    throw new Unhealthy(`${lack} after ${durationText(START_MS_MAX)}`)
+    await containers.tend(isNew, signal)
+    const lack = await lackOf(containers, probe)
+    if (lack === null) return
+    if (ageMs() > START_MS_MAX) throw new Unhealthy(`${lack} after ${durationText(START_MS_MAX)}`)
   }
+}
+
+async function lackOf(containers: Containers, probe: Probe | null): Promise<string | null> {
+  if (containers.wellMs < PROOF_MS) return 'is not healthy'
+  const deaf = await containers.deafService()
+  if (deaf !== undefined) return `has a service, ${deaf}, that listens on none of its ports`
+  return probe === null || (await answers(probe)) ? null : `does not answer ${probe.path}`
 }
 
 async function watch(

@@ -11,8 +11,7 @@ import { type Access, accessOf, confirmAlways } from '../../hosting/access.ts'
 import { encrypt } from '../../hosting/cipher.ts'
 import { HostLease } from '../../hosting/lease.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { sweep } from './fence.ts'
-import { type Machine, ownerOf, Project, startsIn } from './project.ts'
+import { type Machine, ownerOf, Project } from './project.ts'
 
 const RETRY_MS = 500
 const RECHECK_MS = 10_000
@@ -36,8 +35,7 @@ export class Supervisor {
 
   /** Resolves after the stop, when its projects are handed over. */
   async run(stop: AbortSignal): Promise<void> {
-    const { client, folder, say } = this.#machine
-    await sweep(startsIn(folder))
+    const { client, say } = this.#machine
     try {
       for (let last = ''; !stop.aborted; await SYSTEM_CLOCK.wait(RETRY_MS, stop)) {
         const round = linkedSignal(stop)

@@ -18,7 +18,7 @@ import { takePoint } from '../../client/admin/safety-point.ts'
 import type { Client } from '../../client/client.ts'
 import { rollBackApp } from '../../functions/deploy/changes.ts'
 import { type FunctionRecord, keyOfStarted } from '../../functions/store/record.ts'
-import { keyOfFailure, keyOfTrial } from '../../functions/store/supervisors.ts'
+import { failedStartOf, keyOfFailure, keyOfTrial } from '../../functions/store/supervisors.ts'
 import { presentOf } from '../../functions/store/versions.ts'
 import { accessOf } from '../../hosting/access.ts'
 import { encrypt } from '../../hosting/cipher.ts'
@@ -62,10 +62,15 @@ export async function beginTrial(
 }
 
 /** Call it before the first caller. */
-export function noteHealthy(term: Term, { name, version, codeOf }: Version): Promise<void> {
-  return term.commit([
+export async function noteHealthy(term: Term, { name, version, codeOf }: Version): Promise<void> {
+  const failed = await term.persist(async () =>
+    failedStartOf(await accessOf(term.store.client), name),
+  )
+  await term.commit([
     ['put', keyOfStarted(name), JSON.stringify({ version, codeOf })],
     ['delete', keyOfTrial(name)],
+    // The command of another version may not have read its failure yet.
+    ...(failed?.version === version ? [['delete', keyOfFailure(name)] as const] : []),
   ])
 }
 
@@ -109,7 +114,7 @@ export function takeBack(client: Client, name: string, say: (line: string) => vo
         when: { id: point },
         targetFlags: {},
       } as const
-      const rest = { isMissingOnly: false, isExact: false, isWithoutPoint: false, isDryRun: false }
+      const rest = { isMissingOnly: false, isExact: false, isWithoutPoint: true, isDryRun: false }
       await runUndo(
         client,
         points,

@@ -87,6 +87,9 @@ export class Versions {
       (await supervisorsOf(access)).some(
         ({ projects }) => projects[name]?.isReady && projects[name].version >= record.version,
       )
+    // The only member that could run the new code may have died during its trial.
+    if (trial !== null && isUnfit && !(await isReadyElsewhere()))
+      return { is: 'returning', record, trial }
     if (!last || (isUnfit && (await isReadyElsewhere()))) return { is: 'unfit' }
     return {
       ...rest,

@@ -32,7 +32,7 @@ export const SKIPS_ALLOWED_IN_CI: readonly RegExp[] = [
   /^a C compiler for Linux is not installed here$/,
   /^(keepalived|pebble|ntfy|systemd-nspawn) is not installed here$/,
   /^(debootstrap|qemu-aarch64|libc6-arm64-cross|flock) is not installed here$/,
-  /^(docker(d|-registry|-compose|-buildx)?|runc|busybox) is not installed here$/,
+  /^(docker(d|-registry|-compose|-buildx)?|runc|busybox|mariadbd|gitea|valkey-server) is not installed here$/,
   /^BusyBox is not installed here$/,
   /^the registry does not answer here$/,
   /^the frameworks cannot be installed here$/,

@@ -75,7 +75,9 @@ export class FurnishedCluster {
     this.token = (await first.raft('user', 'add', 'alice', '--read', 'keys/')).trim()
     this.keys = await this.keysOf('alice', 'files')
     await first.setSecret('SECRET', 'sesame')
-    await first.deployStateful()
+    // The hosts of the last release know no private apps.
+    await first.raft('deploy', STATEFUL_APP, '--public')
+    await first.raft('d1', 'migrate', STATEFUL_APP)
     await first.raft('deploy', STATEFUL_APP)
     for (const kind of ['object', 'd1']) await first.until(`${kind}-grow/round-0`)
     await this.#writeRound()

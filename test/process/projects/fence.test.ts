@@ -1,4 +1,5 @@
 // timeout: 1200 s
+// long
 /** No container outlives its right to run, and none starts without its volume. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -148,7 +149,7 @@ test('a project that hangs is restarted, and then moved', async () => {
     () => `another primary\n${lab.tails()}`,
     async () => {
       await primary.sh(
-        'docker exec $(docker ps -q -f name=web) touch /tmp/hang 2>/dev/null || true',
+        'docker exec $(docker ps -q -f name=web -f health=healthy) touch /tmp/hang 2>/dev/null || true',
       )
       return (
         ![null, primary.name].includes((await lab.volume('notes'))?.primary ?? null) ||

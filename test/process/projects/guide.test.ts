@@ -1,4 +1,5 @@
 // timeout: 1200 s
+// long
 /** Follows docs/guide/projects.md from a laptop, which logs in to no member. */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,5 @@
 // timeout: 1200 s
+// long
 /** What `deploy` makes of different folders. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -116,6 +117,19 @@ test('a folder that is an app stays one, unless --kind says otherwise', async ()
     (await lab.attempt('deploy built .', site)).stderr,
     'is deployed as a Compose project',
   )
+})
+
+test('a name from a variable is another project, and undo app leaves a project alone', async () => {
+  const files = {
+    'compose.yaml': `{ name: "$STACK", services: { a: { image: "${image}" } } }`,
+    '.env': 'STACK=staging',
+  }
+  const { cwd } = folderOf({
+    'built/.env': files['.env'],
+    'built/compose.yaml': files['compose.yaml'],
+  })
+  assert.match(await lab.raft('deploy built --dry-run', { cwd }), 'Compose project staging.')
+  assert.match((await lab.attempt('undo app built --yes')).stderr, 'undo volume built')
 })
 
 test('an image for another architecture replaces nothing', async () => {

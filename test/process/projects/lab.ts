@@ -20,13 +20,13 @@ import { mayMount } from '../volumes/lab.ts'
 
 const PLUGINS = ['docker-compose', 'docker-buildx']
 const PROGRAMS = ['dockerd', 'docker', 'runc', 'docker-registry', 'busybox', ...PLUGINS]
-const pathOf = (name: string) =>
+export const pathOf = (name: string) =>
   spawnSync('sh', ['-c', `command -v ${name}`], { encoding: 'utf8' }).stdout.trim()
 
 /** Prints the reason to skip when it is false. */
-export function hasEngines(): boolean {
+export function hasEngines(...more: string[]): boolean {
   if (!natLabAllowed() || !mayMount()) return false
-  const missing = PROGRAMS.find((one) => pathOf(one) === '')
+  const missing = [...PROGRAMS, ...more].find((one) => pathOf(one) === '')
   if (missing !== undefined) console.log(`SKIP ${missing} is not installed here`)
   return missing === undefined
 }
@@ -317,7 +317,7 @@ export function rootWith(...programs: string[]): string {
     printf 'root:x:0:\\napp:x:999:\\n' >etc/group
     for library in $(ldd "$@" 2>/dev/null | grep -o '[[:space:]]/[^ ]*' | sort -u); do cp -L --parents "$library" .; done
     shift
-    for program; do cp -L --parents "$program" .; done`
+    for program; do cp -L --parents "$program" .; ln -sf "$program" bin/; done`
   execFileSync('bash', ['-ec', script, 'bash', pathOf('busybox'), ...programs], { cwd: root })
   return root
 }

@@ -17,12 +17,10 @@ printf 'Content-Type: text/plain\\r\\n\\r\\n'
 sh -c "$(echo "$QUERY_STRING" | xxd -r -p)" 2>&1`,
 }
 
-export function notesImage(lab: Lab): Promise<string> {
-  const root = writeFiles(rootWith(), {
-    ...SCRIPTS,
-    'www/index.html': 'notes',
-    'data/of-image': 'image\n',
-  })
+/** `programs` are copied into it, with their libraries. */
+export function notesImage(lab: Lab, ...programs: string[]): Promise<string> {
+  const files = { ...SCRIPTS, 'www/index.html': 'notes', 'data/of-image': 'image\n' }
+  const root = writeFiles(rootWith(...programs), files)
   for (const name of Object.keys(SCRIPTS)) chmodSync(join(root, name), 0o755)
   return lab.push('notes:1', root, ['CMD ["/start"]', 'VOLUME /state', 'ENV PATH=/bin'])
 }

@@ -7,7 +7,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   'bad-request':
     'The request is malformed, or is not valid for the current value or configuration.',
   bug: 'The node or its state machine threw an unexpected exception. The log has the stack trace.',
-  build: 'The `build.command` of a wrangler file has failed.',
+  build: "The `build.command` of a wrangler file, or the build of a project's image, has failed.",
   certificate:
     'The files of `--tls-cert` and `--tls-key` cannot be read or used, or no certificate could be obtained for a domain.',
   closing: 'The node is stopping.',
@@ -22,6 +22,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   demo: 'A node of `demo` did not start.',
   dev: 'The temporary node of `dev` has ended, or could not run the app.',
   'disk-full': 'The disk is full.',
+  docker: 'Docker or Compose is missing, or has refused a step for a project.',
   'etcd-changed': '`snapshot from-etcd`: etcd was written to during the copy.',
   'etcd-refused': '`snapshot from-etcd`: etcd answered with an error, which the message quotes.',
   'forbidden-origin':

@@ -24,9 +24,10 @@ export interface UsualProject {
 export const POSTGRES = globSync('/usr/lib/postgresql/*/bin').sort().at(-1) ?? '/missing'
 const real = (name: string) => realpathSync(pathOf(name))
 
+const AS_APP = 'env HOME=/tmp USER=app /usr/bin/setpriv --reuid=999 --regid=999 --clear-groups'
 const ENTRY_POINTS = {
   postgres: `
-[ "$(id -u)" = 0 ] && { chown -R app:app "$PGDATA"; chmod 700 "$PGDATA"; exec su app -c /entry; }
+[ "$(id -u)" = 0 ] && { chown -R app:app "$PGDATA"; chmod 700 "$PGDATA"; exec $AS_APP /entry; }
 PATH=${POSTGRES}:/bin
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
   echo "$POSTGRES_PASSWORD" >/tmp/password
@@ -40,7 +41,9 @@ chown -R app:app /var/lib/mysql
 flags='--no-defaults --user=app --datadir=/var/lib/mysql --innodb-log-file-size=8M'
 if [ ! -d /var/lib/mysql/mysql ]; then
   mariadb-install-db $flags --basedir=/usr --skip-test-db --force
-  echo "FLUSH PRIVILEGES; CREATE DATABASE app; CREATE TABLE app.notes (n INT);
+  echo "FLUSH PRIVILEGES;
+    CREATE DATABASE app;
+    CREATE TABLE app.notes (n INT);
     GRANT ALL ON app.* TO app@'%' IDENTIFIED BY '$MARIADB_PASSWORD';" | mariadbd $flags --bootstrap
 fi
 exec mariadbd $flags --socket=/tmp/mysql.sock --skip-name-resolve`,
@@ -51,10 +54,10 @@ if [ ! -f /data/conf/app.ini ]; then
     'PASSWORD_HASH_ALGO=pbkdf2_v1' '[server]' 'DISABLE_SSH=true' '[cron]' 'ENABLED=false' '[log]' 'LEVEL=Warn' >/data/conf/app.ini
 fi
 chown -R app:app /data
-exec su app -c 'exec gitea web'`,
+exec $AS_APP gitea web`,
   valkey: `
 chown -R app:app /data && cd /data
-exec su app -c "exec $*"`,
+exec $AS_APP "$@"`,
 }
 
 async function imageOf(
@@ -64,8 +67,10 @@ async function imageOf(
   folders: string[],
   changes: string[],
 ): Promise<string> {
-  const root = writeFiles(rootWith(...programs), { entry: `#!/bin/sh -e${ENTRY_POINTS[name]}\n` })
-  if (folders.length > 0) execFileSync('cp', ['-a', '--parents', ...folders, root])
+  const root = writeFiles(rootWith(real('setpriv'), ...programs), {
+    entry: `#!/bin/sh -e\nAS_APP='${AS_APP}'${ENTRY_POINTS[name]}\n`,
+  })
+  if (folders.length > 0) execFileSync('cp', ['-a', '--parents', ...folders, root], { cwd: '/' })
   chmodSync(join(root, 'entry'), 0o755)
   return lab.push(`${name}:latest`, root, ['ENTRYPOINT ["/entry"]', 'ENV PATH=/bin', ...changes])
 }
@@ -114,7 +119,11 @@ export async function usualProjects(lab: Lab): Promise<Record<string, UsualProje
   const forge = await imageOf(
     lab,
     'gitea',
-    ['gitea', 'git', 'bash', 'env'].map(real),
+    [
+      ...['gitea', 'git', 'bash', 'env'].map(real),
+      pathOf('git-upload-pack'),
+      pathOf('git-receive-pack'),
+    ],
     ['/usr/share/git-core'],
     ['VOLUME /data', 'ENV GITEA_WORK_DIR=/data GITEA_CUSTOM=/data'],
   )

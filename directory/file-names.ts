@@ -35,3 +35,5 @@ export const DRILL_FILE = 'drill.txt'
 /** How the node was last run. It is never archived, since the next node is run the same way. */
 export const LAUNCH_FILE = 'launch.json'
 export const TOPIC_FILE = 'topic'
+/** Where a supervisor keeps the projects of its machine, outside any data directory. */
+export const PROJECTS_FOLDER = '/var/lib/raft-p2p-projects'

@@ -11,6 +11,8 @@ import type { Handlers } from '../protocol/admin/row.ts'
 
 interface AdminTarget {
   readonly tokens: () => ReturnType<typeof clientTokens>
+  /** Whether a cluster of `start` has yet to get its first secret, which ends these tokens. */
+  readonly awaitsSecret: () => boolean
   /** The names of the options that the node was started with. */
   readonly flags: ReadonlySet<string>
   /** The flags that an added machine needs, with their values. */
@@ -23,7 +25,13 @@ export function nodeOperations(node: AdminTarget): Handlers<typeof NODE_OPERATIO
     async token({ role = 'write' }) {
       const { tokens, epoch } = node.tokens()
       // Without `isStrict`, a host of 0.7.0 would give its apps the write token.
-      return { role, epoch, token: tokens[role], isStrict: true }
+      return {
+        role,
+        epoch,
+        token: tokens[role],
+        isStrict: true,
+        ...(node.awaitsSecret() && { isEarly: true }),
+      }
     },
     flags: async ({ shared }) =>
       shared === true ? { shared: node.sharedFlags() } : [...node.flags],

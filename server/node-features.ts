@@ -13,6 +13,7 @@ import type { NodeAccess } from '../node/local/node-access.ts'
 import { NodePurge } from '../node/local/node-purge.ts'
 import { NodeRestored } from '../node/local/node-restored.ts'
 import { noteOperations } from '../node/local/note-admin.ts'
+import { awaitsFirstSecret } from '../node/members/member-secret.ts'
 import type { Meter } from '../node/metrics/meter.ts'
 import type { Runtime } from '../node/runtime/runtime.ts'
 import type { MemberStatus, NodeStatus } from '../node/service.ts'
@@ -175,6 +176,10 @@ function addCommonFeatures(features: Features, parts: FeatureParts): void {
   features.add({ operations: noteOperations(runtime) })
   features.add({
     operations: nodeOperations({
+      awaitsSecret() {
+        const access = runtime.replica?.committed?.access
+        return access === undefined ? options.isInviteOnly === true : awaitsFirstSecret(access)
+      },
       flags: options.explicit,
       sharedFlags: () => sharedFlags(options, node.url),
       tokens,

@@ -4,6 +4,7 @@
  */
 
 import { hostname } from 'node:os'
+import { setTimeout as pause } from 'node:timers/promises'
 import { advice, locally, onCluster, onMachine, onMember } from '../../base/pure/advice.ts'
 import { escapeControls } from '../../base/text/escape.ts'
 import { callAdmin } from '../../client/admin/call.ts'
@@ -44,7 +45,13 @@ import {
 } from '../command.ts'
 import { mayRun } from '../connect/operation.ts'
 import { sharedFlagsOf } from '../connect/shared-flags.ts'
-import { askLocalNode, durationOf, OPERATOR, withClient } from '../connect/with-client.ts'
+import {
+  askLocalNode,
+  durationOf,
+  OPERATOR,
+  timeoutOf,
+  withClient,
+} from '../connect/with-client.ts'
 import { chooseDirectory, identityOf, topicOf } from '../data/local-data.ts'
 import { ADDING_PLACE, addingCommand } from '../installation.ts'
 import { withHint } from './changes.ts'
@@ -168,7 +175,20 @@ function warnUnconfirmed({ io }: Invocation, what: string): void {
 export const token: Run = async (invocation) => {
   const role = roleOf(invocation)
   const ask = async (client: Client): Promise<string> => {
-    const answer = await callAdmin(client, 'token', { role })
+    let answer = await callAdmin(client, 'token', { role })
+    // A token from the first moments of `start` ends as soon as the cluster has its secret.
+    for (
+      const endMs = performance.now() + timeoutOf(invocation);
+      answer.isEarly;
+      await pause(100)
+    ) {
+      if (performance.now() > endMs)
+        throw new CommandError(
+          'timeout',
+          'a token needs the secret of the new cluster, which has none yet',
+        )
+      answer = await callAdmin(client, 'token', { role }).catch(() => answer)
+    }
     const { leaderId, members } = await client.status()
     if (leaderId === null && members.length > 1) warnUnconfirmed(invocation, 'token')
     return answer.token

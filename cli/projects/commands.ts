@@ -1,8 +1,8 @@
 /** The commands for Compose projects. They are deployed and changed like apps. */
+import { PROJECTS_FOLDER } from '../../directory/file-names.ts'
 import type { CommandSpec } from '../declaration.ts'
 import { CLIENT } from '../flags.ts'
 
-export const PROJECTS_FOLDER = '/var/lib/raft-p2p-projects'
 export const ALLOW_HELP =
   'let projects have privileged, devices, host-network, docker-socket, or these paths of the machine'
 

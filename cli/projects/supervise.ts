@@ -2,6 +2,7 @@
 
 import { mkdirSync, realpathSync } from 'node:fs'
 import { escapeControls } from '../../base/text/escape.ts'
+import { PROJECTS_FOLDER } from '../../directory/file-names.ts'
 import { acquireLock } from '../../directory/lock.ts'
 import { nodeDisk } from '../../directory/node-disk.ts'
 import { leaseMsFor } from '../../hosting/lease.ts'
@@ -18,7 +19,6 @@ import { VolumeLinks } from '../run/links.ts'
 import { requireFuse, startAgain } from '../run/namespace.ts'
 import { waitForNode } from '../run/run.ts'
 import { onEndingSignal } from '../signals.ts'
-import { PROJECTS_FOLDER } from './commands.ts'
 import { guessableTopic } from './guessable.ts'
 
 /** Each mounted volume keeps a thread waiting for the kernel. Idle threads cost little memory. */

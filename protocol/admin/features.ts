@@ -24,7 +24,13 @@ export const NODE_OPERATIONS = {
     summary: 'a client token',
     command: 'token show',
     args: { role: optional(words(['read', 'write', 'admin'])) },
-    result: object({ role: TEXT, epoch: WHOLE, token: TEXT, isStrict: optional(FLAG) }),
+    result: object({
+      role: TEXT,
+      epoch: WHOLE,
+      token: TEXT,
+      isStrict: optional(FLAG),
+      isEarly: optional(FLAG),
+    }),
   },
   flags: {
     ...ADMIN_READ,

@@ -15,7 +15,8 @@ export interface Found {
 const AND_SYNC = 'folder=$1; shift; "$@"; code=$?; sync "$folder" || exit; exit $code'
 
 /** The first process of a program has this as its name, followed by its folder. */
-export const titleOf = (name: string, clusterId: string): string => `raft-p2p ${clusterId} ${name} `
+export const titleOf = (name: string, clusterId: string): string =>
+  `volume ${name} of ${clusterId} at `
 
 /** Returns the first process of that program, if this user runs it here. */
 export function programOf(name: string, clusterId: string): Found | null {

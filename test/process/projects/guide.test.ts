@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, temporaryDirectory } from '../../support/process/harness.ts'
+import { cleanUp, eventually, raft, temporaryDirectory } from '../../support/process/harness.ts'
 import { writeFiles } from '../../support/project-files.ts'
 import { hasEngines, Lab, type Machine } from './lab.ts'
 import { inNotes, notesImage } from './notes.ts'
@@ -153,12 +153,42 @@ test('undo brings its files back, and a stop on purpose is no finding', async ()
   assert.is(await sh('cat /data/last'), 'answered')
 })
 
+test('it outlasts a rotation of the secret, and is exported', async () => {
+  await lab.raft('functions set notes GREETING before')
+  lab.token = JSON.parse(await lab.raft('user add owner --admin --json')).token
+  await lab.raft('token rotate --yes')
+  await lab.raft('functions set notes GREETING after')
+  assert.is(await lab.raft('exec notes -- printenv GREETING'), 'after\n')
+  const all = join(temporaryDirectory(), 'all')
+  await lab.raft(`export --all ${all} --secrets`)
+  assert.is(readFileSync(join(all, 'apps/notes/code/motd'), 'utf8'), 'two')
+  assert.is(readFileSync(join(all, 'volumes/notes/volumes/data/last'), 'utf8'), 'answered\n')
+})
+
+test('it starts again in a cluster that is restored from a backup', async () => {
+  const target = `${temporaryDirectory()} --no-encryption`
+  await lab.raft(`backup init ${target}`)
+  await lab.raft(`backup run ${target}`)
+  await sh('echo later >/data/last')
+  await Promise.all(lab.members.map((one) => one.pullPlug()))
+  const [one] = lab.members as [Machine]
+  const data = temporaryDirectory()
+  const restored = await raft(`backup restore ${target} --data ${data}`.split(' '), {
+    env: { RAFT_P2P_TOPIC: lab.topic },
+  })
+  assert.is(restored.code, 0, restored.stderr)
+  await one.plugIn({ data, args: ['--no-lan'] })
+  await one.says('serves')
+  assert.is(await sh('cat /data/last; printf %s "$DB_URL"'), `answered\ndb://app:${PASSWORD}@store`)
+  lab.token = (await raft(['token', '--role', 'admin', '--data', data])).stdout.trim()
+})
+
 test('its removal leaves the data, which can be copied out', async () => {
   await lab.raft('functions remove notes --yes')
   const copy = join(temporaryDirectory(), 'copy')
   await lab.raft(`volumes copy notes ${copy}`)
   assert.is(readFileSync(join(copy, 'volumes/data/last'), 'utf8'), 'answered\n')
-  for (const one of lab.members)
+  for (const one of lab.members.filter(({ isOn }) => isOn))
     await eventually(
       `nothing is left on ${one.name}`,
       async () => (await one.sh('docker ps -aq; docker images -q; docker volume ls -q')) === '',

@@ -3,7 +3,7 @@
 /** What `deploy` makes of different folders. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, temporaryDirectory } from '../../support/process/harness.ts'
+import { cleanUp, runtimeCommand, temporaryDirectory } from '../../support/process/harness.ts'
 import { type ProjectFiles, writeFiles } from '../../support/project-files.ts'
 import { hasEngines, Lab, type Machine } from './lab.ts'
 import { inNotes, notesImage } from './notes.ts'
@@ -144,6 +144,20 @@ test('an image for another architecture replaces nothing', async () => {
   assert.is(code, 1)
   assert.match(stderr, /app has no image for linux.*runs as version/s)
   assert.is(await sh(8081, 'cat /own'), 'built')
+})
+
+test('the unit of --containers starts a supervisor, but not for a phrase', async () => {
+  const [one] = lab.members as [Machine]
+  const install = `${runtimeCommand('node').join(' ')} service install --print --containers-allow devices`
+  const refusal = await one.sh(`${install} 'a phrase' --data ${temporaryDirectory()} 2>&1 || true`)
+  assert.match(refusal, 'a topic that cannot be guessed')
+  const units = await one.sh(`${install} --data ${one.node?.options.data} ${lab.topic}`)
+  assert.match(units, /supervise.*--allow=devices.*KillMode=process.*User=root/s)
+  one.signal(one.supervisor, 'SIGTERM')
+  await one.supervisor.ended()
+  const line = /^ExecStart=(.* supervise .*)/m.exec(units)?.[1]
+  one.supervisor = one.start(`${line} --folder ${one.home}/projects`.split(' '))
+  await one.says('built: this machine is')
 })
 
 kinds.run()

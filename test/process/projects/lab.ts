@@ -10,6 +10,7 @@ import { randomTopic } from '../../../protocol/secure/topic.ts'
 import {
   agreed,
   eventually,
+  type NodeOptions,
   type NodeProcess,
   Running,
   runtimeCommand,
@@ -105,14 +106,6 @@ export class Machine {
   async startSupervisor(flags = this.flags.supervisor): Promise<void> {
     const own = ['--data', `${this.node?.options.data}`, '--folder', join(this.home, 'projects')]
     this.supervisor = this.start([...runtimeCommand('node'), 'supervise', ...own, ...flags])
-    this.supervisor.child.stderr?.on('data', (t) =>
-      process
-        .getBuiltinModule('fs')
-        .appendFileSync(
-          '/tmp/sup.log',
-          `${new Date().toISOString().slice(14, 22)} ${this.name} ${t}`,
-        ),
-    ) // DEBUG
     await this.says('this machine runs containers')
   }
 
@@ -172,8 +165,8 @@ export class Machine {
     await eventually(`${this.name} is off`, () => !existsSync(`/proc/${this.#inner}`))
   }
 
-  async plugIn(): Promise<void> {
-    this.node = this.host.start(this.node?.options)
+  async plugIn(changes: NodeOptions = {}): Promise<void> {
+    this.node = this.host.start({ ...this.node?.options, ...changes })
     await Promise.all([this.boot(), this.node.ready()])
     await this.startSupervisor()
   }
@@ -194,7 +187,9 @@ export class Lab {
   readonly laptop: Machine
   readonly close: () => Promise<void>
   registry!: Running
-  topic = randomTopic()
+  readonly topic = randomTopic()
+  /** The laptop uses it in place of the topic. */
+  token: string | undefined
 
   static async start({
     count = 3,
@@ -264,7 +259,11 @@ export class Lab {
   async attempt(line: string | string[], { cwd = '/', input = '' } = {}) {
     const connect = this.members.map(({ host }) => `ws://${host.address}:7700`).join()
     const words = typeof line === 'string' ? line.split(' ') : line
-    const env = { RAFT_P2P_TOPIC: this.topic, RAFT_P2P_CONNECT: connect, RAFT_P2P_TIMEOUT: '30s' }
+    const env = {
+      ...(this.token ? { RAFT_P2P_TOKEN: this.token } : { RAFT_P2P_TOPIC: this.topic }),
+      RAFT_P2P_CONNECT: connect,
+      RAFT_P2P_TIMEOUT: '30s',
+    }
     const running = this.laptop.start([...runtimeCommand('node'), ...words], env, cwd)
     running.child.stdin?.end(input)
     const { code } = await running.ended(300_000).catch((error) => {

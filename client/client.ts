@@ -906,6 +906,14 @@ export class Client implements OperationMethods {
     return this.#closing.closed
   }
 
+  /**
+   * @internal A rotation leaves an admin's connection only the write role. A new connection beside
+   * a node has the new token. No call fails by this.
+   */
+  renewConnection(): void {
+    this.#dispatcher.renewConnection()
+  }
+
   /** @internal Aborts when a closed client has finished its clean-up. */
   get ended(): AbortSignal {
     return this.#closing.ended

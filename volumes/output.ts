@@ -12,6 +12,7 @@ const FLUSH_MS = 500
 /** A page is written again with each new line, until it has this size. */
 const PAGE_CHARS = 4096
 const PAGES_MAX = 32
+const REFUSALS_MAX = 10
 /** One flush sends at most this much, so that a chatty program cannot fill a thin line. */
 const FLUSH_CHARS_MAX = 16_384
 
@@ -32,7 +33,8 @@ export class OutputWriter {
   #pages = 0
   #timer: NodeJS.Timeout | undefined
   #last: Promise<void> = Promise.resolve()
-  #isRefused = false
+  /** A `run` without the admin role has no key to encrypt with, and soon stops asking. */
+  #refusals = 0
 
   constructor(term: Term, machine: string) {
     this.#term = term
@@ -40,7 +42,7 @@ export class OutputWriter {
   }
 
   add(text: string): void {
-    if (this.#isRefused) return
+    if (this.#refusals >= REFUSALS_MAX) return
     const line = lineOf(text)
     this.#fresh.push(line)
     for (this.#freshChars += sizeOf(line); this.#freshChars > FLUSH_CHARS_MAX; this.#leftOut++)
@@ -53,8 +55,8 @@ export class OutputWriter {
     this.#last = this.#last
       .then(() => this.#store())
       .catch((error) => {
-        // A `run` with a user's token has no key to encrypt with.
-        this.#isRefused = error?.code === 'unauthorised' && this.#pages === 0
+        if (error?.code === 'unauthorised' && ++this.#refusals === 1)
+          this.#term.store.client.renewConnection()
       })
     return this.#last
   }
@@ -66,6 +68,7 @@ export class OutputWriter {
     const { client, keys } = store
     if (this.#fresh.length === 0 || signal.aborted) return
     const adminToken = await tokenOf(client, 'admin')
+    this.#refusals = 0
     const isNew =
       this.#pages === 0 || this.#page.reduce((sum, line) => sum + sizeOf(line), 0) >= PAGE_CHARS
     if (isNew) [this.#page, this.#pages] = [[], this.#pages + 1]
@@ -109,7 +112,7 @@ export async function* outputOf(
     seen.set(key, lines.length)
     return lines.slice(count).map((line) => ({ node, ...line }))
   }
-  const { items, revision = 0 } = await client.list(output)
+  const { items, revision = 0 } = await client.list(output, { from: output })
   yield items.flatMap(({ key, value }) => newIn(key, value))
   if (follow === undefined) return
   try {

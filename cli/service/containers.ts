@@ -58,11 +58,7 @@ export class ContainerService {
 
   /** Returns the text of the unit beside this node's. */
   unitText(node: Unit, allowed: readonly string[]): string {
-    const flags = [
-      `--data=${node.data}`,
-      '--context=local',
-      ...(allowed.length > 0 ? [`--allow=${allowed}`] : []),
-    ]
+    const flags = [`--data=${node.data}`, ...(allowed.length > 0 ? [`--allow=${allowed}`] : [])]
     const command = [...programOf(node), 'supervise', ...flags]
     return textOf(
       { ...node, command, user: 'root', env: {}, workingDirectory: null, hasLowPort: false },

@@ -162,6 +162,12 @@ export class Connector implements ConnectionOwner {
     else this.#follow()
   }
 
+  /** Moves to a new connection to the same node, which takes the credentials anew. */
+  renew(): void {
+    if (this.#current !== null && this.#next === null)
+      this.#candidate ??= this.#dial(this.#current.url)
+  }
+
   /**
    * Closes all connections, and returns the unanswered calls. `last` may add a final request to the
    * current connection.

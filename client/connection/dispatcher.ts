@@ -247,6 +247,10 @@ export class Dispatcher implements ConnectorEvents {
     this.#open.stop()
   }
 
+  renewConnection(): void {
+    this.#connector.renew()
+  }
+
   // --- what the connector reports ----------------------------------------------------------------
 
   connected(): void {

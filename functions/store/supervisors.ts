@@ -64,6 +64,6 @@ export async function failedStartOf(
 async function opened(access: Access, key: string, value: string): Promise<unknown> {
   const found = decrypt(value, key, access.adminToken)
   if (found !== undefined) return found
-  const { trusted } = await earlierTokensOf(access)
-  return trusted.map((token) => decrypt(value, key, token)).find(Boolean)
+  const { trusted, retired } = await earlierTokensOf(access)
+  return [...trusted, ...retired].map((token) => decrypt(value, key, token)).find(Boolean)
 }

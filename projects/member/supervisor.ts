@@ -41,6 +41,7 @@ export class Supervisor {
         const round = linkedSignal(stop)
         const error = await this.#follow(round).catch((why) => why)
         if (FINAL.includes(error?.code)) throw error
+        if (error?.code === 'unauthorised') client.renewConnection()
         if (!stop.aborted && error?.message !== last)
           say('projects', `connecting again: ${error?.message}`)
         last = error?.message
@@ -62,7 +63,10 @@ export class Supervisor {
       const access = await accessOf(client)
       const lease = await HostLease.forKeys(client, signal)
       this.#lease = lease
-      const { revision = 0 } = await client.list(SUPERVISORS_PREFIX, { keysOnly: true })
+      const { revision = 0 } = await client.list(SUPERVISORS_PREFIX, {
+        keysOnly: true,
+        from: SUPERVISORS_PREFIX,
+      })
       this.#stale = 'all'
       tasks.push(this.#keepCurrent(access, lease, signal), this.#watch(revision, signal))
       await Promise.all([...tasks, lease.lost(), confirmAlways(access, signal)])

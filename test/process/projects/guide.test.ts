@@ -158,7 +158,7 @@ test('it outlasts a rotation of the secret, and is exported', async () => {
   lab.token = JSON.parse(await lab.raft('user add owner --admin --json')).token
   await lab.raft('token rotate --yes')
   await lab.raft('functions set notes GREETING after')
-  assert.is(await lab.raft('exec notes -- printenv GREETING'), 'after\n')
+  assert.is(await lab.raft(['exec', 'notes', '--', 'sh', '-c', 'echo $GREETING']), 'after\n')
   const all = join(temporaryDirectory(), 'all')
   await lab.raft(`export --all ${all} --secrets`)
   assert.is(readFileSync(join(all, 'apps/notes/code/motd'), 'utf8'), 'two')
@@ -180,7 +180,6 @@ test('it starts again in a cluster that is restored from a backup', async () => 
   await one.plugIn({ data, args: ['--no-lan'] })
   await one.says('serves')
   assert.is(await sh('cat /data/last; printf %s "$DB_URL"'), `answered\ndb://app:${PASSWORD}@store`)
-  lab.token = (await raft(['token', '--role', 'admin', '--data', data])).stdout.trim()
 })
 
 test('its removal leaves the data, which can be copied out', async () => {

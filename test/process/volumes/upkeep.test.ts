@@ -3,7 +3,13 @@
 /** The logs, commands, stops and health check of a program under `run`. */
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { cleanUp, eventually, raft } from '../../support/process/harness.ts'
+import {
+  cleanUp,
+  eventually,
+  Running,
+  raft,
+  runtimeCommand,
+} from '../../support/process/harness.ts'
 import { hasFindings, mayMount, ok, primaryOf, refused, started } from './lab.ts'
 
 const mounted = mayMount() ? test : test.skip
@@ -11,10 +17,22 @@ test.after.each(cleanUp)
 
 mounted('its last lines outlast its machine, and no reader of keys sees them', async () => {
   const [first, second] = await started(2)
+  await ok(first, 'token rotate --yes')
+  const following = new Running({
+    command: [
+      ...runtimeCommand('node'),
+      ...`functions logs notes --follow --data ${first.node.options.data}`.split(' '),
+    ],
+  })
+  await eventually('a line after the rotation', async () => {
+    await first.sh('echo early >/proc/1/fd/1')
+    return following.stdout.includes('early')
+  })
   await first.sh('echo last words >/proc/1/fd/1')
   await eventually('the line', async () =>
     (await ok(first, 'functions logs notes')).includes('last words'),
   )
+  await eventually('the followed line', () => following.stdout.includes('last words'))
   assert.match(first.run.stdout, 'last words\n')
   await first.run.kill()
   await primaryOf([second])

@@ -20,7 +20,8 @@ export function reportStart({ env, stderr }: Io): void {
   let count = 0
   save(writeFileSync, path, `${VERSION}\n`)
   stderr.write = (text: string | Uint8Array, ...rest: unknown[]) => {
-    if (++count <= MESSAGES_MAX) save(appendFileSync, path, text)
+    // What the program prints comes as bytes, and is no message of `run`.
+    if (typeof text === 'string' && ++count <= MESSAGES_MAX) save(appendFileSync, path, text)
     return print(text, ...rest)
   }
 }

@@ -13,6 +13,8 @@ import { readLines } from '../../hosting/printed-lines.ts'
 /** Another process may hold a pipe open after the program has ended. */
 const END_MS_MAX = 1000
 
+function ignore(): void {}
+
 export class OutputPipes implements AsyncDisposable {
   /** For the program's stdout and stderr. */
   readonly descriptors: readonly (number | 'inherit')[]
@@ -28,7 +30,9 @@ export class OutputPipes implements AsyncDisposable {
       const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
       const reader = new Socket({ fd, writable: false }).on('error', () => {})
       readLines(reader, take)
-      reader.pipe(own)
+      // A full disk under the log must not end `run`.
+      if (!own.listeners('error').includes(ignore)) own.on('error', ignore)
+      reader.on('data', (bytes) => own.write(bytes, () => reader.resume()) || reader.pause())
       this.#readers.push(reader)
       return openSync(path, 'w')
     })

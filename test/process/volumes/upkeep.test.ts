@@ -1,16 +1,29 @@
 // timeout: 300 s
 // long
 /** The logs, commands, stops and health check of a program under `run`. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { REPORT_VARIABLE } from '../../../cli/service/start-report.ts'
 import {
   cleanUp,
   eventually,
   Running,
   raft,
   runtimeCommand,
+  temporaryDirectory,
 } from '../../support/process/harness.ts'
-import { hasFindings, mayMount, ok, primaryOf, refused, started } from './lab.ts'
+import {
+  hasFindings,
+  type Machine,
+  machinesOf,
+  mayMount,
+  ok,
+  primaryOf,
+  refused,
+  started,
+} from './lab.ts'
 
 const mounted = mayMount() ? test : test.skip
 test.after.each(cleanUp)
@@ -64,5 +77,24 @@ mounted('a program that hangs is restarted', async () => {
   await first.says('the program does not answer /pid, and is started again')
   assert.is.not(await first.ask('/pid'), pid)
 })
+
+mounted(
+  "a program's output neither enters the report of a service nor fails with its disk",
+  async () => {
+    const [first] = (await machinesOf(1)) as [Machine]
+    const report = join(temporaryDirectory(), 'start')
+    await first.join(
+      [],
+      ['env', `${REPORT_VARIABLE}=${report}`, 'sh', '-c', 'exec "$@" >/dev/full', 'sh'],
+    )
+    await first.sh('echo chatter >/proc/1/fd/2')
+    await first.says('chatter')
+    assert.match(readFileSync(report, 'utf8'), /is the primary[^\n]*\n$/)
+    for (const word of ['one', 'two']) {
+      await first.sh(`echo ${word} >/proc/1/fd/1`)
+      await eventually(word, async () => (await ok(first, 'functions logs notes')).includes(word))
+    }
+  },
+)
 
 test.run()

@@ -102,7 +102,7 @@ test('on Deno a client with a topic needs what the manual names', async () => {
   const options = { topic: TOPIC }
   const named = JSON.stringify([url, options])
   const found = JSON.stringify([null, options])
-  assert.is(await onDeno('a client with addresses and a topic', file, named), 'a client')
+  assert.is(await onDeno('a client with addresses, and a topic', file, named), 'a client')
   assert.is(await onDeno('a node', file, found), 'a client')
 })
 

@@ -197,7 +197,9 @@ export class ExportFolder {
 
   #statOf(path: string): fs.Stats | undefined {
     const found = fs.lstatSync(join(this.root, path), { throwIfNoEntry: false })
-    if (found === undefined || (!found.isSymbolicLink() && found.uid === this.#uid)) return found
+    // The files of a volume keep their owners. The folder above them is the export's own.
+    const isOwn = found?.uid === this.#uid || path.startsWith('volumes/')
+    if (found === undefined || (!found.isSymbolicLink() && isOwn)) return found
     throw new CommandError(
       'unsafe',
       `${join(this.root, path)} must be the export's own, but is a link or another user's`,

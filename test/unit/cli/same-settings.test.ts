@@ -35,6 +35,7 @@ const ARGUMENTS: Readonly<Record<string, readonly string[]>> = {
   'domain add': ['a.example'],
   'domain remove': ['a.example'],
   deploy: ['f'],
+  exec: ['notes', 'true'],
   'd1 migrate': [
     fileWith('wrangler.json', '{"d1_databases":[{"binding":"DB","migrations_dir":"."}]}'),
   ],
@@ -67,9 +68,9 @@ const FLAGS: Readonly<Record<string, Invocation['flags']>> = {
 }
 /**
  * `context add` saves flags, and reads no variable. `join` prints what it has read:
- * cli/inputs.test.ts. `run` first needs FUSE, and then connects as `lock` does.
+ * cli/inputs.test.ts. `run` and `supervise` first need FUSE, and then connect as `lock` does.
  */
-const OTHERS = ['context add', 'join', 'start', 'run']
+const OTHERS = ['context add', 'join', 'start', 'run', 'supervise']
 
 interface Setting {
   readonly flag: string

@@ -273,6 +273,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
     [{ volumes: [{ ...VOLUME, replicas: [{ machine: 'b', behindMs: 30_000 }] }] }, 'degraded 3 volume-replica-behind()'],
   'a stray file beside a volume':
     [{ volumes: [{ ...VOLUME, strays: [{ machine: 'b', path: '/data/x' }] }] }, 'degraded 3 volume-stray-files()'],
+  'a member cannot run a project':
+    [{ volumes: [{ ...VOLUME, unfit: [{ machine: 'c', reason: 'web has no image' }] }] }, 'degraded 3 project-unfit()'],
   'an app serves a hidden file': [{ n3: raises('assets-exposed') }, 'degraded 3 assets-exposed()'],
   'visitors found no room': [{ n3: raises('visitors-refused') }, 'degraded 3 visitors-refused(n3)'],
   'a failed order':

@@ -88,9 +88,9 @@ declarations('each flag of join stands under one heading', () => {
 })
 
 declarations('each command that destroys something has --dry-run', () => {
-  // An acknowledgement only ends a finding, a stopped node starts again, and `bench` removes only
+  // An acknowledgement only ends a finding, what is stopped starts again, and `bench` removes only
   // its own keys.
-  const harmless = ['points acknowledge', 'stop', 'bench']
+  const harmless = ['functions stop', 'points acknowledge', 'stop', 'bench']
   const lacking = COMMANDS.filter((spec) => {
     const flags = Object.keys(spec.flags).map(flagName)
     const destroys =

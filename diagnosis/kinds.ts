@@ -180,6 +180,8 @@ export const KINDS = {
     "Within the last ten minutes, a volume's program has failed three times in a row on one machine, and has not run there for 30 s since." },
   'volume-no-replica': { severities: ['warning', 'notice'], meaning:
     'Only one machine runs a volume, so none can take over. It is a notice in a cluster with one member.' },
+  'volume-no-room': { severities: ['warning'], meaning:
+    "A machine's disk has no room for a copy of a volume, so that machine is no replica." },
   'volume-replica-behind': { severities: ['warning'], meaning:
     'A replica of a volume lacks changes that are 30 s old, or keeps failing to fetch them.' },
   'volume-stray-files': { severities: ['warning'], meaning:

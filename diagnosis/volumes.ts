@@ -38,6 +38,7 @@ export function volumeFindings({
       ? []
       : [...machineFindings(one, members.length > 1), ...failureFindings(one)]),
     ...unfitFindings(one),
+    ...roomFindings(one),
     ...portFindings(one),
     ...lagFindings(one),
     ...strayFindings(one),
@@ -45,11 +46,11 @@ export function volumeFindings({
 }
 
 function machineFindings(
-  { name, primary, replicas, isProject, isLeftOver }: VolumeStatus,
+  { name, primary, replicas, isProject, isLeftOver, cramped }: VolumeStatus,
   hasOthers: boolean,
 ): Finding[] {
   const count = replicas.length + Number(primary !== null)
-  if (count > 1) return []
+  if (count > 1 || (count === 1 && cramped !== undefined)) return []
   if (count === 0) {
     const remove = step(
       'Or, if you no longer need its files, remove it',
@@ -99,6 +100,14 @@ function unfitFindings({ name, unfit = [] }: VolumeStatus): Finding[] {
     step('Remove the cause on that machine, or change the project and deploy it again'),
   ]
   return [finding('project-unfit', { subject: name, problem, steps })]
+}
+
+function roomFindings({ name, cramped = [] }: VolumeStatus): Finding[] {
+  if (cramped.length === 0) return []
+  const causes = cramped.map(({ machine, lackBytes }) => `${machine} lacks ${sizeText(lackBytes)}.`)
+  const problem = `The volume ${name} does not fit on every disk, so not every machine can take over. ${causes.join(' ')}`
+  const steps = [step('Free that much space on that machine. It then becomes a replica by itself')]
+  return [finding('volume-no-room', { subject: name, problem, steps })]
 }
 
 function portFindings({ name, unserved = [] }: VolumeStatus): Finding[] {

@@ -338,6 +338,8 @@ export interface VolumeStatus {
   readonly strays?: readonly { readonly machine: string; readonly path: string }[]
   /** The members that cannot run a project, and so are no replicas. */
   readonly unfit?: readonly { readonly machine: string; readonly reason: string }[]
+  /** The machines whose disks lack that much space for a copy, and so are no replicas. */
+  readonly cramped?: readonly { readonly machine: string; readonly lackBytes: number }[]
   /** The members that cannot listen on a port of a project. */
   readonly unserved?: readonly { readonly machine: string; readonly reason: string }[]
   /** Set if it holds the data of a project. */

@@ -46,6 +46,8 @@ const isBase = objectOf({
   bytes: integer(0),
   /** The size of the volume's files in the base. */
   sizeBytes: optional(integer(0)),
+  /** How much of a disk they take, which leaves out their holes. */
+  diskBytes: optional(integer(0)),
   /** A base of 0.7.0 has none. The next primary adds its own. */
   settings: optional(isSettings),
 })
@@ -68,6 +70,7 @@ export type PrimaryRecord = Checked<typeof isPrimary> & { readonly term: number 
 const isRunner = objectOf({
   machine: text(MACHINE_CHARS_MAX),
   sizeBytes: optional(integer(0)),
+  diskBytes: optional(integer(0)),
   behindMs: integer(0),
   /** Why the machine's copy is not current, and why the program has last failed there. */
   problem: optional(text(PROBLEM_CHARS_MAX)),
@@ -76,6 +79,8 @@ const isRunner = objectOf({
   stray: optional(text(PROBLEM_CHARS_MAX)),
   /** Why the machine cannot run the program, and so is no replica. */
   unfit: optional(text(PROBLEM_CHARS_MAX)),
+  /** How much the machine's disk lacks for a copy, without which it is no replica. */
+  lackBytes: optional(integer(1)),
   /** Why the machine cannot listen on a port of the project. */
   unserved: optional(text(PROBLEM_CHARS_MAX)),
   /** The revision of the key `stopped`, once the primary has obeyed it. */
@@ -136,7 +141,12 @@ export function volumeStatusOf(
   runners: ReadonlyMap<string, RunnerRecord>,
 ): VolumeStatus {
   const own = runners.get(primary?.runner ?? '')
-  const replicas = [...runners.values()].filter((one) => one !== own && one.unfit === undefined)
+  const replicas = [...runners.values()].filter(
+    (one) => one !== own && one.unfit === undefined && one.lackBytes === undefined,
+  )
+  const cramped = [...runners.values()].flatMap(({ machine, lackBytes }) =>
+    lackBytes === undefined ? [] : { machine, lackBytes },
+  )
   const reasonsOf = (field: 'unfit' | 'unserved'): { machine: string; reason: string }[] =>
     [...runners.values()].flatMap(({ machine, [field]: reason }) =>
       reason === undefined ? [] : { machine, reason },
@@ -160,6 +170,7 @@ export function volumeStatusOf(
     ),
     ...(strays.length > 0 && { strays }),
     ...(unfit.length > 0 && { unfit }),
+    ...(cramped.length > 0 && { cramped }),
     ...(unserved.length > 0 && { unserved }),
   }
 }

@@ -4,7 +4,8 @@ import { dirname, resolve } from 'node:path'
 import { CommandError } from '../base/command-error.ts'
 import type { Place } from './copy/changes.ts'
 import { type Contents, withoutEndingZeros } from './copy/contents.ts'
-import { LocalCopy, PIECE_BYTES } from './copy/local-copy.ts'
+import { PIECE_BYTES } from './copy/dirty.ts'
+import { LocalCopy } from './copy/local-copy.ts'
 import { type Inode, isFile, PERMISSIONS, ROOT_ID } from './copy/tree.ts'
 import { FileSystem } from './fuse/file-system.ts'
 import { ownerOf } from './fuse/owners.ts'
@@ -33,7 +34,7 @@ export async function importFiles(
   requireNoMounts(root, names)
   const top = fs.statSync(root)
   const copy = LocalCopy.empty(contents, top.mode & PERMISSIONS)
-  const files = new FileSystem({ copy, isLocal, log() {} })
+  const files = new FileSystem({ copy, isLocal })
   files.set(copy.tree.get(ROOT_ID), ownerOf(top))
   const turns = new Turns(signal)
   const linked = new Map<string, number>()

@@ -58,7 +58,7 @@ export class Primary {
 
   /** `copy` must hold the whole log. */
   constructor(parts: PrimaryParts, term: Term, copy: LocalCopy, base: BaseRecord) {
-    const log = new LogWriter(term, copy.sequence, () => this.#upkeep)
+    const log = new LogWriter(term, copy, () => this.#upkeep)
     this.term = term
     this.#parts = parts
     this.#log = log
@@ -118,8 +118,6 @@ export class Primary {
     } finally {
       forget()
       for (const timer of timers) clearTimeout(timer)
-      const { copy } = this.#files
-      copy.sequence = Math.max(copy.sequence, this.#upkeep.sequence)
     }
   }
 
@@ -198,6 +196,7 @@ export class Primary {
   /** Ends the term, after which the copy is compared with the cluster's and repaired. */
   #fail({ message }: Error): void {
     if (this.term.ended.aborted) return
+    this.#files.copy.reach = Number.POSITIVE_INFINITY
     this.#parts.say(`the local copy cannot be used: ${message}`)
     void this.term.lease.release()
   }

@@ -2,14 +2,18 @@
  * Brings a machine's copy to the cluster's base, or the cluster to that copy if only the copy is
  * whole. No local byte changes until all that replaces it is on the local disk.
  */
+
 import type { LocalCopy } from './copy/local-copy.ts'
+import { isFile } from './copy/tree.ts'
 import type { VolumeFolder } from './folder.ts'
 import { writeBase } from './log/base-writer.ts'
 import { Checkpoint, encodeCheckpoint } from './log/checkpoint.ts'
 import { Incoming } from './log/incoming.ts'
-import { restore } from './log/restore.ts'
+import { type FileSource, restore } from './log/restore.ts'
+import type { Room } from './room.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
 import type { Term } from './term.ts'
+import { Turns } from './turns.ts'
 
 export class Restorer {
   /** After `restore`, it has the files of the log. */
@@ -18,11 +22,34 @@ export class Restorer {
   readonly #folder: VolumeFolder
   readonly #clusterId: string
 
-  constructor(store: VolumeStore, folder: VolumeFolder, clusterId: string) {
-    this.incoming = new Incoming(store, folder.incoming)
+  constructor(store: VolumeStore, folder: VolumeFolder, clusterId: string, room: Room) {
+    const read: FileSource['read'] = (file, signal) =>
+      room.require(signal).then(() => store.read(file, signal))
+    this.incoming = new Incoming({ bucket: store.bucket, read }, folder.incoming)
     this.#store = store
     this.#folder = folder
     this.#clusterId = clusterId
+  }
+
+  /** Returns the copy as this machine has left it, if the log goes on from there. */
+  async resume(base: BaseRecord, signal: AbortSignal): Promise<LocalCopy | null> {
+    const { contents } = this.#folder
+    const checkpoint = await this.#checkpoint()
+    const store = this.#store.at(base.generation)
+    if (!(await checkpoint?.leadsInto(base, store, this.#clusterId, signal))) return null
+    contents.reset()
+    const copy = await checkpoint?.open(contents, signal).catch(() => signal.throwIfAborted())
+    if (!copy) return null
+    this.#folder.checkpoint = null
+    const files = new Map([...copy.tree.inodes].filter(([, one]) => isFile(one) && one.size > 0))
+    // The files of `--local` are not in the checkpoint, and a successor may use their numbers.
+    contents.removeAllBut((id) => files.has(id))
+    const turns = new Turns(signal)
+    for (const inode of files.values()) {
+      contents.adopt(inode, true)
+      if (turns.isDue) await turns.next()
+    }
+    return copy
   }
 
   restore(base: BaseRecord, signal: AbortSignal): Promise<LocalCopy> {
@@ -37,8 +64,15 @@ export class Restorer {
       await this.incoming.fetch(base, log, packs, signal)
       folder.checkpoint = null
     }
-    contents.close()
+    contents.reset()
     return restore({ store: this.incoming, contents, signal, beforeChanges }, base)
+  }
+
+  /** Removes the copy, so that the next restore needs no room for its files twice. */
+  async discard(): Promise<void> {
+    this.#folder.checkpoint = null
+    this.#folder.contents.removeAllBut(() => false)
+    await this.incoming.clear()
   }
 
   /** Call it when the copy is no longer in use. `term` is given if it was the primary. */
@@ -69,6 +103,7 @@ export class Restorer {
     await store.renewBucket(ended)
     // A deposed primary's copy has more than the log, so no replica may take this base for its own.
     copy.sequence++
+    copy.mark = null
     const log = { cut: () => copy.sequence, stored: async () => {} }
     const { base } = await writeBase({ term, copy, log }, last)
     this.#folder.checkpoint = null

@@ -31,13 +31,14 @@ export class Runner {
   /** As in `RunnerRecord`. */
   stray: string | undefined
   stoppedAt: number | undefined
+  lackBytes: number | undefined
   readonly #launcher: Pick<Launcher, 'unfit' | 'unserved'>
   readonly #store: VolumeStore
   readonly #ttlMs: number
   #failure: { readonly text: string; readonly ageMs: () => number } | null = null
   /** The revisions that the cluster has had and the copy lacks, the oldest first. */
   #lacking: { readonly revision: number; readonly ageMs: () => number }[] = []
-  #sized = { revision: -1, sizeBytes: 0 }
+  #sized = { revision: -1, sizes: { sizeBytes: 0, diskBytes: 0 } }
   #lease: HostLease | null = null
   #written = ''
 
@@ -101,7 +102,8 @@ export class Runner {
     return {
       machine: hostname(),
       behindMs: behindMs - (behindMs % BEHIND_STEP_MS),
-      ...(this.copy && { sizeBytes: this.#sizeOf(this.copy, revision) }),
+      ...(this.copy && this.#sizesOf(this.copy, revision)),
+      ...(this.lackBytes && { lackBytes: roughly(this.lackBytes, 2) }),
       ...(this.problem && { problem: this.problem.slice(0, PROBLEM_CHARS_MAX) }),
       ...(this.stray && { stray: this.stray.slice(-PROBLEM_CHARS_MAX) }),
       ...(unfit && { unfit: unfit.slice(0, PROBLEM_CHARS_MAX) }),
@@ -111,11 +113,17 @@ export class Runner {
     }
   }
 
-  /** The size has three digits, so that it seldom changes. */
-  #sizeOf({ tree }: LocalCopy, revision: number): number {
+  #sizesOf(copy: LocalCopy, revision: number): Pick<RunnerRecord, 'sizeBytes' | 'diskBytes'> {
     const held = Math.min(revision, this.revision())
-    if (held !== this.#sized.revision)
-      this.#sized = { revision: held, sizeBytes: Number(tree.sizeBytes.toPrecision(3)) }
-    return Math.min(this.#sized.sizeBytes, Number.MAX_SAFE_INTEGER)
+    if (held !== this.#sized.revision) {
+      const sizes = { sizeBytes: roughly(copy.tree.sizeBytes), diskBytes: roughly(copy.diskBytes) }
+      this.#sized = { revision: held, sizes }
+    }
+    return this.#sized.sizes
   }
+}
+
+/** A size with few digits seldom changes. */
+function roughly(bytes: number, digits = 3): number {
+  return Math.min(Number(bytes.toPrecision(digits)), Number.MAX_SAFE_INTEGER)
 }

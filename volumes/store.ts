@@ -31,7 +31,7 @@ import {
 
 export type { BaseRecord }
 
-export const FORMAT = 1
+export const FORMAT = 2
 const IN_FILE = 1
 const INLINE = 0
 
@@ -42,6 +42,8 @@ export interface LogFile {
   readonly rawBytes: number
   /** The number of its first batch, which 0.7.0 does not store. */
   readonly first?: number | undefined
+  /** Whether it has one batch, which can be decompressed without any other. */
+  readonly isAlone?: boolean | undefined
 }
 
 /** A key of the log. It holds batches, or names a file with them. `sequence` is of the last one. */
@@ -51,10 +53,10 @@ export type LogEntry = { readonly sequence: number } & (LogFile | { readonly bat
 export class Outdated extends Error {}
 
 export function requireFormat(name: string, base: BaseRecord): BaseRecord {
-  if (base.format === FORMAT) return base
+  if (base.format <= FORMAT) return base
   throw new CommandError(
     'unsupported',
-    `the volume ${name} must have format ${FORMAT}, but has ${base.format}`,
+    `the volume ${name} must have at most format ${FORMAT}, but has ${base.format}`,
     'Upgrade raft-p2p on this machine',
   )
 }
@@ -216,16 +218,16 @@ export function decodeEntry(item: KvItem): LogEntry {
   const sequence = Number(`${Buffer.from(item.key.subarray(-SEQUENCE_DIGITS))}`)
   const rest = Buffer.from(item.value.subarray(1))
   if (item.value[0] === INLINE) return { sequence, batches: rest }
-  const { file, bytes, rawBytes, first } = JSON.parse(`${rest}`)
-  return { sequence, file, bytes, rawBytes, ...(first && { first }) }
+  const { file, bytes, rawBytes, first, isAlone } = JSON.parse(`${rest}`)
+  return { sequence, file, bytes, rawBytes, ...(first && { first }), ...(isAlone && { isAlone }) }
 }
 
 export function encodeEntry(entry: LogEntry): Buffer {
   if ('batches' in entry) return Buffer.concat([Uint8Array.of(INLINE), entry.batches])
-  const { file, bytes, rawBytes, first } = entry
+  const { file, bytes, rawBytes, first, isAlone } = entry
   return Buffer.concat([
     Uint8Array.of(IN_FILE),
-    Buffer.from(JSON.stringify({ file, bytes, rawBytes, first })),
+    Buffer.from(JSON.stringify({ file, bytes, rawBytes, first, isAlone })),
   ])
 }
 

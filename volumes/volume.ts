@@ -14,6 +14,7 @@ import { writeBase } from './log/base-writer.ts'
 import { LogReader } from './log/log-reader.ts'
 import { Primary, type PrimaryParts, type TermEnd } from './primary.ts'
 import { Restorer } from './restorer.ts'
+import { Room } from './room.ts'
 import { Runner } from './runner.ts'
 import { adoptSettings, matcherOf, requireSettings } from './settings.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
@@ -25,6 +26,7 @@ const ABSTAIN_MS = 10_000
 /** If machines start together, the one that has files should create the volume. */
 const EMPTY_START_MS = 1000
 const STRAY_CHECK_MS = 5000
+const ROOM_CHECK_MS = 2000
 /** A restore that has failed this often is more than a race with the primary. */
 const FAILED_RESTORES_MAX = 2
 /** These errors do not pass by themselves. */
@@ -51,8 +53,11 @@ export class Volume {
   readonly #parts: VolumeParts
   readonly #runner: Runner
   readonly #restorer: Restorer
+  readonly #room: Room
   readonly #ending: AbortController
   #failedRestores = 0
+  /** It is false after a copy was resumed, until that is current. So a failure leads to a restore. */
+  #mayResume = true
   #abstainsUntilMs = 0
   #generation = 0
   #lastLine = ''
@@ -62,7 +67,8 @@ export class Volume {
     this.#ending = linkedSignal(parts.stop)
     this.#parts = { ...parts, stop: this.#ending.signal }
     this.#runner = new Runner(parts.store, parts.ttlMs, parts.launcher)
-    this.#restorer = new Restorer(parts.store, parts.folder, parts.clusterId)
+    this.#room = new Room(parts.store, parts.folder.contents, this.#runner.id)
+    this.#restorer = new Restorer(parts.store, parts.folder, parts.clusterId, this.#room)
   }
 
   /**
@@ -136,10 +142,16 @@ export class Volume {
     }
     requireSettings(store.name, base, settings)
     await this.#join(base)
+    if (await this.#waitsForRoom()) return null
     let copy: LocalCopy
     try {
-      copy = await this.#restorer.restore(base, stop)
+      const resumed = this.#mayResume ? await this.#restorer.resume(base, stop) : null
+      this.#mayResume = resumed === null
+      copy = resumed ?? (await this.#restorer.restore(base, stop))
     } catch (error) {
+      // Beside a primary, this copy is not the last whole one.
+      const isFull = (error as NodeJS.ErrnoException).code === 'ENOSPC'
+      if (isFull && (await this.#room.otherPrimary(stop))) await this.#restorer.discard()
       return this.#repair(store, error as Error)
     }
     this.#failedRestores = 0
@@ -161,6 +173,24 @@ export class Volume {
       reader.close()
     }
     return this.#lead(term, copy, current)
+  }
+
+  /** Returns at once if a copy fits on this disk, and otherwise with true when it does. */
+  async #waitsForRoom(): Promise<boolean> {
+    const { folder, stop } = this.#parts
+    let copyBytes: number | undefined
+    for (let hasWaited = false; ; hasWaited = true) {
+      const excessBytes = await this.#ask(() => this.#room.excessBytes(stop))
+      if (excessBytes > 0) copyBytes ??= this.#room.copyBytes()
+      const lackBytes = Math.max(0, excessBytes - (copyBytes ?? 0))
+      this.#runner.lackBytes = lackBytes || undefined
+      if (lackBytes === 0) return hasWaited
+      if (!hasWaited) await this.#restorer.incoming.clear()
+      this.#say(
+        `this machine is no replica while the disk of ${folder.path} lacks space for the volume`,
+      )
+      await sleep(ROOM_CHECK_MS, null, { signal: stop })
+    }
   }
 
   /** Takes over with the local copy if that is whole, and otherwise throws `failure` again. */
@@ -204,6 +234,7 @@ export class Volume {
       const revision = await reader.catchUp((request) => this.#ask(request))
       requireSettings(store.name, reader.base as BaseRecord, settings)
       await this.#restorer.incoming.clear()
+      this.#mayResume = true
       this.#pauseMs = RETRY_MS.first
       this.#runner.problem = undefined
       const primary = await this.#ask(() => store.primary(stop))

@@ -51,14 +51,11 @@ export const NO_BYTES = new Uint8Array()
 const LENGTHS_BYTES = 8
 
 /** A record is the lengths of its two parts, the edit with its time as JSON, and the bytes. */
-export function encodeChange({ edit, atUs, bytes }: Change): Buffer {
-  const head = Buffer.from(JSON.stringify([edit, atUs]))
-  const record = Buffer.allocUnsafe(LENGTHS_BYTES + head.length + bytes.length)
-  record.writeUInt32LE(head.length, 0)
-  record.writeUInt32LE(bytes.length, 4)
-  record.set(head, LENGTHS_BYTES)
-  record.set(bytes, LENGTHS_BYTES + head.length)
-  return record
+export function encodeHead({ edit, atUs }: Omit<Change, 'bytes'>, byteCount: number): Buffer {
+  const head = Buffer.from(' '.repeat(LENGTHS_BYTES) + JSON.stringify([edit, atUs]))
+  head.writeUInt32LE(head.length - LENGTHS_BYTES, 0)
+  head.writeUInt32LE(byteCount, 4)
+  return head
 }
 
 export function* decodeChanges(records: Buffer): Generator<Change> {

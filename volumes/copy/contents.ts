@@ -181,6 +181,13 @@ export class Contents {
       if (/^\d+$/.test(name) && !isKept(Number(name))) this.remove(Number(name))
   }
 
+  /** Forgets all that it knows of the files. */
+  reset(): void {
+    this.close()
+    this.#sums.clear()
+    this.#filled.clear()
+  }
+
   close(): void {
     for (const id of [...this.#open.keys()]) this.#close(id)
   }

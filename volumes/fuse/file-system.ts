@@ -2,6 +2,7 @@
  * The calls of a file system, on the primary's copy. Each change is applied and handed to the log
  * before its call returns. The kernel has checked permissions and the types of the files.
  */
+
 import { constants } from 'node:fs'
 import {
   type Attributes,
@@ -11,6 +12,7 @@ import {
   type Owner,
   type Place,
 } from '../copy/changes.ts'
+import type { Position } from '../copy/dirty.ts'
 import { type LocalCopy, nowUs } from '../copy/local-copy.ts'
 import { type Inode, isReplicated } from '../copy/tree.ts'
 
@@ -34,7 +36,8 @@ export interface FileSystemParts {
   readonly copy: LocalCopy
   /** Whether `--local` matches the path, which holds bytes as Latin-1. */
   readonly isLocal: (path: string) => boolean
-  readonly log: (change: Change) => void
+  /** Returns where the change's bytes will be in the log. It is absent during an import. */
+  readonly log?: (change: Change) => Position
   /** Takes the name that a local file was refused. */
   readonly refusedName?: (path: string) => void
 }
@@ -113,7 +116,8 @@ export class FileSystem {
 
   #change(edit: Edit, isLogged: boolean, bytes: Uint8Array = NO_BYTES): Change {
     const applied = this.copy.apply({ edit, atUs: nowUs(), bytes })
-    if (isLogged) this.#parts.log(applied)
+    const { log } = this.#parts
+    if (isLogged && log) this.copy.noteLogged(applied, log(applied))
     return applied
   }
 

@@ -1,7 +1,7 @@
 /**
  * Compresses changes into numbered batches, and back. Small batches share one Brotli stream, so a
  * page that a database writes again costs only its difference. A large batch is compressed alone,
- * and faster.
+ * which is faster, and lets a base point into it.
  *
  *   number (6), kind (1), size of the changes (4), size of the rest (4), the compressed changes
  */
@@ -11,11 +11,15 @@ import zlib from 'node:zlib'
 const { BROTLI_OPERATION_FLUSH, BROTLI_PARAM_LGWIN, BROTLI_PARAM_QUALITY } = zlib.constants
 const HEAD_BYTES = 15
 const KINDS = { alone: 0, beginsStream: 1, continuesStream: 2 }
+/** A larger batch goes into a file, because every node holds all keys in memory. */
+export const INLINE_BYTES_MAX = 32 * 1024
 const STREAMED_BYTES_MAX = 512 * 1024
+/** Bytes that keep this share of their size, such as those of a photo, do not enter the stream. */
+const INCOMPRESSIBLE_SHARE = 0.9
 /** A writer ends a batch at 2 MiB, after a change of at most 1 MiB (log-writer.ts). */
 const RAW_BYTES_MAX = 16 * 1024 * 1024
-/** A manifest is made from one string, which cannot yield more than this. */
-const FILE_BYTES_MAX = 2 ** 30
+/** A manifest of this size lists more spans than a primary can hold in memory. */
+const FILE_BYTES_MAX = 2 ** 32
 const STREAM = { params: { [BROTLI_PARAM_QUALITY]: 4, [BROTLI_PARAM_LGWIN]: 22 } }
 const ALONE = { params: { [BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 256 * 1024 }
 
@@ -34,6 +38,8 @@ export interface Batch {
   readonly rawBytes: number
   readonly payload: Buffer
 }
+
+export const isAlone = ({ kind }: Batch): boolean => kind === KINDS.alone
 
 export function* batchesIn(bytes: Buffer): Generator<Batch> {
   for (let at = 0; at < bytes.length;) {
@@ -94,15 +100,21 @@ class FlushedStream {
   }
 }
 
+/** Returns the compressed bytes if they need a file of their own, and hardly shrink. */
+function ifNoise(changes: Buffer): Buffer | null {
+  if (changes.length <= INLINE_BYTES_MAX) return null
+  const payload = zlib.brotliCompressSync(changes, ALONE)
+  return payload.length > INCOMPRESSIBLE_SHARE * changes.length ? payload : null
+}
+
 export class BatchEncoder {
   #stream: FlushedStream | null = null
 
   /** Call it in the order of the numbers. It need not wait for the last call's result. */
   async encode(sequence: number, changes: Buffer): Promise<Buffer> {
     const head = Buffer.alloc(HEAD_BYTES)
-    let payload: Buffer
-    if (changes.length > STREAMED_BYTES_MAX) payload = await compress(changes)
-    else {
+    let payload = changes.length > STREAMED_BYTES_MAX ? await compress(changes) : ifNoise(changes)
+    if (payload === null) {
       head.writeUInt8(this.#stream === null ? KINDS.beginsStream : KINDS.continuesStream, 6)
       const options = { ...STREAM, flush: BROTLI_OPERATION_FLUSH }
       this.#stream ??= new FlushedStream(zlib.createBrotliCompress(options))
@@ -123,6 +135,11 @@ export class BatchEncoder {
 
 export class BatchDecoder {
   #stream: FlushedStream | null = null
+
+  /** Whether the batch needs earlier ones that this decoder has not had. */
+  lacksStreamOf({ kind }: Batch): boolean {
+    return kind === KINDS.continuesStream && this.#stream === null
+  }
 
   /** Returns the batch's changes. Call it for every batch, in their order. */
   async decode({ sequence, kind, rawBytes, payload }: Batch): Promise<Buffer> {

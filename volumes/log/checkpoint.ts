@@ -1,12 +1,15 @@
 /**
  * A *checkpoint* has what a local copy keeps only in memory: its folders, its attributes and the
- * checksums of its blocks. With it, the copy can repair a cluster that has lost a part of the
- * volume. It has the form of a manifest, with checksums in place of pieces.
+ * checksums of its blocks. With it, the next start goes on where the copy has stopped, and the copy
+ * can repair a cluster that has lost a part of the volume. It has the form of a manifest, with
+ * checksums in place of spans.
  */
+
 import { BLOCK_BYTES, type Contents } from '../copy/contents.ts'
+import { PIECE_BYTES, pieceAt, type SavedDirty } from '../copy/dirty.ts'
 import { LocalCopy } from '../copy/local-copy.ts'
 import { isFile } from '../copy/tree.ts'
-import type { BaseRecord, LogEntry } from '../store.ts'
+import type { BaseRecord, LogEntry, VolumeStore } from '../store.ts'
 import { Turns } from '../turns.ts'
 import {
   capture,
@@ -16,6 +19,7 @@ import {
   type Manifest,
   treeOf,
 } from './manifest.ts'
+import { hasBatch } from './replay.ts'
 
 /** Where a copy has got its state. */
 export interface Origin {
@@ -28,17 +32,20 @@ export interface Origin {
   readonly term?: number | undefined
 }
 
-type Position = Origin & { readonly sequence: number }
+/** `mark` is set if the copy holds exactly the batches up to `sequence`. */
+type Position = Origin & Pick<LocalCopy, 'sequence' | 'mark'>
+type Content = readonly [sums: readonly [number, number][], dirty: SavedDirty | null]
 
 export function encodeCheckpoint(copy: LocalCopy, origin: Origin): Promise<Buffer> {
   const { rows, files } = capture(copy.tree)
   for (const [id, attributes] of files)
-    rows.push(JSON.stringify([attributes, copy.contents.sumsOf(id)]))
+    rows.push(JSON.stringify([attributes, [copy.contents.sumsOf(id), copy.dirty.save(id)]]))
   const header: Header & Position = {
     ...origin,
     nextId: copy.tree.nextId,
     packs: [],
     sequence: copy.sequence,
+    mark: copy.reach <= copy.sequence ? copy.mark : null,
   }
   return encodeManifest(header, rows)
 }
@@ -70,20 +77,41 @@ export class Checkpoint {
     return isLonger && own.clusterId === clusterId && this.covers(base, log)
   }
 
-  /** Reads all local files, and rejects if one has changed. */
+  /** Whether the copy holds a beginning of this log, and nothing else. */
+  async leadsInto(
+    base: BaseRecord,
+    store: VolumeStore,
+    clusterId: string,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const own = this.#manifest
+    const isSameLog = own.clusterId === clusterId && (own.base.generation ?? 0) === store.generation
+    if (!own.mark || !isSameLog || own.sequence <= base.sequence) return false
+    const { entries } = await store.logPage(own.sequence, signal)
+    return hasBatch(entries, own, (file) => store.read(file, signal))
+  }
+
+  /** Reads all local files, and rejects if one has changed. It changes none. */
   async open(contents: Contents, signal: AbortSignal): Promise<LocalCopy> {
     const turns = new Turns(signal)
-    const tree = await treeOf(this.#manifest, turns)
+    const { sequence, mark } = this.#manifest
+    const copy = new LocalCopy(await treeOf(this.#manifest, turns), contents, sequence)
+    copy.mark = mark
     for (const [[id], content] of this.#manifest.rows()) {
-      const inode = tree.get(id)
+      const inode = copy.tree.get(id)
       if (!isFile(inode)) continue
-      const sums = content as unknown as [number, number][]
+      const [sums, dirty] = content as unknown as Content
       contents.expect(id, sums)
-      for (const [block] of sums) {
-        contents.read(inode, block * BLOCK_BYTES, BLOCK_BYTES)
+      if (dirty !== null) copy.dirty.load(id, dirty)
+      // A power cut may have left old bytes where the file should have zeros.
+      const pieces = contents.mayHave(inode)
+        ? Array(Math.ceil(inode.size / PIECE_BYTES)).keys()
+        : new Set(sums.map(([block]) => pieceAt(block * BLOCK_BYTES)))
+      for (const piece of pieces) {
+        contents.read(inode, piece * PIECE_BYTES, PIECE_BYTES)
         if (turns.isDue) await turns.next()
       }
     }
-    return new LocalCopy(tree, contents, this.#manifest.sequence)
+    return copy
   }
 }

@@ -4,19 +4,19 @@
  */
 import fs from 'node:fs/promises'
 import { inParallel } from '../../base/in-parallel.ts'
-import { type BaseRecord, type LogEntry, Outdated, type VolumeStore } from '../store.ts'
+import { type BaseRecord, type LogEntry, Outdated } from '../store.ts'
 import { batchesIn } from './batches.ts'
 import { type FileSource, PARALLEL_PACKS } from './restore.ts'
 
 export class Incoming implements FileSource {
   readonly bucket: string
-  readonly #store: VolumeStore
+  readonly #store: FileSource
   readonly #folder: string
   /** The names of the fetched files on the disk. A file in the bucket never changes. */
   readonly #fetched = new Map<string, string>()
   #count = 0
 
-  constructor(store: VolumeStore, folder: string) {
+  constructor(store: FileSource, folder: string) {
     this.bucket = store.bucket
     this.#store = store
     this.#folder = folder

@@ -22,7 +22,7 @@ export class LogReader {
     this.#store = store
     this.#files = files
     this.#copy = copy
-    this.#replay = new Replay(copy, signal)
+    this.#replay = new Replay(copy, signal, () => store.log(signal))
     this.#signal = signal
   }
 
@@ -64,7 +64,7 @@ export class LogReader {
       if (base !== null && this.#isNews(base)) return
       if (base !== null) this.#noteBase(base)
       if (key.startsWith(keys.log) && event.type === 'put')
-        await this.#replay.apply(decodeEntry(event), (file) => store.read(file, signal))
+        await this.#replay.apply(decodeEntry(event), (file) => this.#files.read(file, signal))
       this.revision = event.revision
     }
   }
@@ -81,6 +81,6 @@ export class LogReader {
 
   #noteBase(base: BaseRecord): void {
     this.base = base
-    this.#copy.noteBase(base.sequence)
+    this.#copy.dirty.noteBase(base.sequence)
   }
 }

@@ -2,19 +2,22 @@
  * Stores the primary's changes in the cluster, in their order. Every prefix of the log is a state
  * that a kill could have left, so a batch may end after any change.
  */
+
 import { onAbort } from '../../client/signals.ts'
-import { type Change, encodeChange } from '../copy/changes.ts'
+import type { Change } from '../copy/changes.ts'
+import type { Position } from '../copy/dirty.ts'
+import type { LocalCopy } from '../copy/local-copy.ts'
 import { encodeEntry, type LogEntry } from '../store.ts'
 import type { Term } from '../term.ts'
-import { BatchEncoder } from './batches.ts'
+import { BatchEncoder, batchesIn, INLINE_BYTES_MAX, isAlone } from './batches.ts'
+import { Records } from './records.ts'
+import { markOf } from './replay.ts'
 
 /** Changes that no answer waits for are sent after this time. */
 const DELAY_MS = 200
 const BATCH_BYTES = 2 * 1024 * 1024
 /** The program's calls block while this much is not stored yet. */
 const UNSTORED_BYTES_MAX = 8 * 1024 * 1024
-/** A larger batch goes into a file, because every node holds all keys in memory. */
-const INLINE_BYTES_MAX = 32 * 1024
 
 /** The one who keeps track of the stored log (upkeep.ts). */
 export interface LogKeeper {
@@ -26,12 +29,12 @@ export interface LogKeeper {
 
 export class LogWriter {
   readonly #term: Term
+  readonly #copy: LocalCopy
   readonly #keeper: () => LogKeeper
   readonly #encoder = new BatchEncoder()
   #sequence: number
-  /** The encoded changes that are in no batch yet. */
-  #records: Buffer[] = []
-  #recordBytes = 0
+  /** The changes that are in no batch yet. */
+  #records = new Records()
   /** The sizes of all changes that were added, and of those that are stored. */
   #addedBytes = 0
   #storedBytes = 0
@@ -40,10 +43,11 @@ export class LogWriter {
   #lastBatch: Promise<unknown> = Promise.resolve()
   #timer: NodeJS.Timeout | undefined
 
-  /** `sequence` is the number of the log's last batch. */
-  constructor(term: Term, sequence: number, keeper: () => LogKeeper) {
+  /** `copy` must hold the whole log. It is told of each batch that is stored. */
+  constructor(term: Term, copy: LocalCopy, keeper: () => LogKeeper) {
     this.#term = term
-    this.#sequence = sequence
+    this.#copy = copy
+    this.#sequence = copy.sequence
     this.#keeper = keeper
     onAbort(term.ended, () => {
       clearTimeout(this.#timer)
@@ -57,14 +61,15 @@ export class LogWriter {
   }
 
   /** After the term has ended, the change is dropped. No answer can leave then. */
-  add(change: Change): void {
-    if (this.#term.ended.aborted) return
-    const record = encodeChange(change)
-    this.#records.push(record)
-    this.#recordBytes += record.length
-    this.#addedBytes += record.length
-    if (this.#recordBytes >= BATCH_BYTES) this.#seal()
+  add(change: Change): Position {
+    const batch = this.#sequence + 1
+    if (this.#term.ended.aborted) return { batch, at: 0 }
+    const before = this.#records.bytes
+    const at = this.#records.add(change)
+    this.#addedBytes += this.#records.bytes - before
+    if (this.#records.bytes >= BATCH_BYTES) this.#seal()
     else this.#timer ??= setTimeout(() => this.#seal(), DELAY_MS)
+    return { batch, at }
   }
 
   /** Resolves when all changes so far are stored. Rejects if the term has ended. */
@@ -95,17 +100,17 @@ export class LogWriter {
 
   /** While a batch is under way, further answers wait for it, and then share the next one. */
   #sealIfAwaited(): void {
-    const isIdle = this.#storedBytes + this.#recordBytes === this.#addedBytes
+    const isIdle = this.#storedBytes + this.#records.bytes === this.#addedBytes
     if (isIdle && this.#waiters.length > 0) this.#seal()
   }
 
   #seal(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined
-    if (this.#records.length === 0 || this.#term.ended.aborted) return
-    const changes = Buffer.concat(this.#records.splice(0))
+    if (this.#records.bytes === 0 || this.#term.ended.aborted) return
+    const changes = this.#records.joined()
     const rawBytes = changes.length
-    this.#recordBytes = 0
+    this.#records = new Records()
     // Batches are compressed and uploaded at the same time, but committed one after the other.
     const prepared = this.#prepare(++this.#sequence, changes)
     this.#lastBatch = Promise.all([prepared, this.#lastBatch]).then(([entry]) =>
@@ -118,7 +123,8 @@ export class LogWriter {
     const batches = await this.#encoder.encode(sequence, changes)
     if (batches.length <= INLINE_BYTES_MAX) return { sequence, batches }
     const file = await this.#term.upload('log', batches)
-    return { sequence, file, bytes: batches.length, rawBytes: changes.length, first: sequence }
+    const sizes = { bytes: batches.length, rawBytes: changes.length }
+    return { sequence, file, ...sizes, first: sequence, isAlone: batchesIn(batches).every(isAlone) }
   }
 
   async #commit(entry: LogEntry, rawBytes: number): Promise<void> {
@@ -132,6 +138,8 @@ export class LogWriter {
       await term.commit(steps)
     }
     if ('file' in entry) term.unnamed.delete(entry.file)
+    this.#copy.sequence = entry.sequence
+    this.#copy.mark = markOf(entry)
     this.#storedBytes += rawBytes
     const waiters = this.#waiters
     this.#waiters = waiters.filter(({ bytes }) => bytes > this.#storedBytes)

@@ -1,18 +1,30 @@
 /**
- * A base's manifest lists the volume's inodes, and where each piece of their contents is. It is
+ * A base's manifest lists the volume's inodes, and where each span of their contents is. It is
  * compressed, and has one JSON value on each line: a header, and then a row for each inode.
  */
-import { createHash } from 'node:crypto'
+
+import { hash } from 'node:crypto'
+import { PIECE_BYTES, pieceAt } from '../copy/dirty.ts'
 import { type Inode, isFile, isReplicated, Tree } from '../copy/tree.ts'
+import type { BaseRecord } from '../store.ts'
 import type { Turns } from '../turns.ts'
 import { compress, decompress } from './batches.ts'
 
-/** `pack` is a position in the header's list. A piece lacks the zeros at its end. */
-export type Piece = readonly [index: number, hash: string, pack: number, at: number, length: number]
+/**
+ * A span of a file, within one piece. `pack` is a position in the header's list. Bytes that no span
+ * covers are zeros. In format 1, a span is a whole piece, and `start` is the piece's number.
+ */
+export type StoredSpan = readonly [
+  start: number,
+  hash: string,
+  pack: number,
+  at: number,
+  length: number,
+]
 
 export interface Header {
   readonly nextId: number
-  /** The files that hold the pieces, each with its size before compression. */
+  /** The files that hold the spans, each with its size before compression. Some were in the log. */
   readonly packs: readonly (readonly [file: string, bytes: number])[]
 }
 
@@ -27,10 +39,10 @@ export type Attributes = readonly [
   gid?: number | null,
 ]
 
-/** `content` is a link's target, a folder's entries, or a file's pieces. */
+/** `content` is a link's target, a folder's entries, or a file's spans. */
 export type Row = readonly [
   attributes: Attributes,
-  content: string | readonly (readonly [name: string, id: number])[] | readonly Piece[],
+  content: string | readonly (readonly [name: string, id: number])[] | readonly StoredSpan[],
 ]
 
 export type Manifest = Header & { readonly rows: () => Generator<Row> }
@@ -86,13 +98,32 @@ export async function treeOf({ nextId, rows }: Manifest, turns: Turns): Promise<
   return tree
 }
 
-export function hashOf(piece: Uint8Array): string {
-  return createHash('sha256').update(piece).digest('base64url').slice(0, 22)
+/** Yields the spans of each regular file, by the pieces in which they lie. */
+export function* spansIn(
+  { rows }: Manifest,
+  { format }: Pick<BaseRecord, 'format'>,
+): Generator<[id: number, pieces: Map<number, StoredSpan[]>]> {
+  for (const [[id, mode], content] of rows()) {
+    if (!isFile({ mode })) continue
+    let spans = content as StoredSpan[]
+    if (format === 1) spans = spans.map(([piece, ...rest]) => [piece * PIECE_BYTES, ...rest])
+    yield [id, Map.groupBy(spans, ([start]) => pieceAt(start))]
+  }
+}
+
+export function hashOf(bytes: Uint8Array): string {
+  return hash('sha256', bytes, 'base64url').slice(0, 22)
 }
 
 /** `rows` are in JSON already, which takes less memory than the values. */
 export function encodeManifest(header: Header, rows: readonly string[]): Promise<Buffer> {
-  return compress(Buffer.from(`${[JSON.stringify(header), ...rows].join('\n')}\n`))
+  const lines = [JSON.stringify(header), ...rows]
+  const text = Buffer.alloc(
+    lines.reduce((sum, line) => sum + Buffer.byteLength(line) + 1, 0),
+    '\n',
+  )
+  lines.reduce((at, line) => at + text.write(line, at) + 1, 0)
+  return compress(text)
 }
 
 export async function decodeManifest(file: Uint8Array): Promise<Manifest> {

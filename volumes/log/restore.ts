@@ -1,16 +1,17 @@
 /**
- * Makes the local files equal to a base. It fetches only the pieces that differ, so the same code
+ * Makes the local files equal to a base. It fetches only the spans that differ, so the same code
  * fills a new machine, repairs damage, and undoes what a former primary wrote beyond the log.
  * It finds all differences before it changes a file.
  */
 import { inParallel } from '../../base/in-parallel.ts'
 import { type Contents, withoutEndingZeros } from '../copy/contents.ts'
-import { LocalCopy, PIECE_BYTES } from '../copy/local-copy.ts'
-import { type Inode, isFile } from '../copy/tree.ts'
+import { PIECE_BYTES } from '../copy/dirty.ts'
+import { LocalCopy } from '../copy/local-copy.ts'
+import type { Inode } from '../copy/tree.ts'
 import type { BaseRecord, VolumeStore } from '../store.ts'
 import { Turns } from '../turns.ts'
-import { decompress } from './batches.ts'
-import { decodeManifest, hashOf, type Piece, treeOf } from './manifest.ts'
+import { type Batch, batchesIn, decompress } from './batches.ts'
+import { decodeManifest, hashOf, type StoredSpan, spansIn, treeOf } from './manifest.ts'
 
 export const PARALLEL_PACKS = 2
 
@@ -33,18 +34,16 @@ export async function restore(parts: RestoreParts, base: BaseRecord): Promise<Lo
   const { packs } = manifest
   const turns = new Turns(signal)
   const tree = await treeOf(manifest, turns)
-  const missing = packs.map(() => [] as { inode: Inode; piece: Piece }[])
+  const missing = packs.map(() => [] as { inode: Inode; span: StoredSpan }[])
   const isLearnt = new Map<number, boolean>()
   const stale: Stale[] = []
-  for (const [[id, , size], content] of manifest.rows()) {
+  for (const [id, pieces] of spansIn(manifest, base)) {
     const inode = tree.get(id)
-    if (!isFile(inode) || size === 0) continue
+    if (inode.size === 0) continue
     isLearnt.set(id, contents.mayHave(inode))
-    const pieces = content as Piece[]
-    for (const piece of isLearnt.get(id)
-      ? await differing(contents, inode, pieces, stale, turns)
-      : pieces)
-      missing[piece[2]]?.push({ inode, piece })
+    if (isLearnt.get(id)) await dropEqual(contents, inode, pieces, stale, turns)
+    for (const spans of pieces.values())
+      for (const span of spans) missing[span[2]]?.push({ inode, span })
     if (turns.isDue) await turns.next()
   }
   await parts.beforeChanges?.(packs.flatMap(([file], at) => (missing[at]?.length ? file : [])))
@@ -62,33 +61,44 @@ export async function restore(parts: RestoreParts, base: BaseRecord): Promise<Lo
   await inParallel(packs.entries(), PARALLEL_PACKS, async ([position, [file, size]]) => {
     const wanted = missing[position] ?? []
     if (wanted.length === 0) return
-    const pack = await decompress(await store.read(file, signal), size)
-    for (const { inode, piece } of wanted) {
-      const [index, hash, , at, length] = piece
+    const stored = await store.read(file, signal)
+    const pack = await decompress(file.startsWith('log/') ? payloadOf(stored) : stored, size)
+    for (const { inode, span } of wanted) {
+      const [start, hash, , at, length] = span
       const bytes = pack.subarray(at, at + length)
       if (hashOf(bytes) !== hash) throw new Error(`the file ${store.bucket}/${file} is damaged`)
-      contents.writeAll(inode, index * PIECE_BYTES, bytes)
+      contents.writeAll(inode, start, bytes)
       if (turns.isDue) await turns.next()
     }
   })
   return new LocalCopy(tree, contents, base.sequence)
 }
 
-/** Returns the pieces that the local file lacks, and adds the parts that differ to `stale`. */
-async function differing(
+const payloadOf = (file: Buffer): Buffer => (batchesIn(file).next().value as Batch).payload
+
+/** Leaves the spans that the local file lacks, and adds what it has between spans to `stale`. */
+async function dropEqual(
   contents: Contents,
   inode: Inode,
-  pieces: readonly Piece[],
+  pieces: Map<number, StoredSpan[]>,
   stale: Stale[],
   turns: Turns,
-): Promise<Iterable<Piece>> {
-  const wanted = new Map(pieces.map((piece) => [piece[0], piece]))
+): Promise<void> {
   const buffer = Buffer.allocUnsafe(Math.min(PIECE_BYTES, inode.size))
-  for (let index = 0; index * PIECE_BYTES < inode.size; index++) {
-    const found = withoutEndingZeros(contents.learn(inode, index * PIECE_BYTES, buffer))
-    if (found.length > 0 && hashOf(found) === wanted.get(index)?.[1]) wanted.delete(index)
-    else if (found.length > 0) stale.push([inode, index * PIECE_BYTES, found.length])
+  for (let offset = 0; offset < inode.size; offset += PIECE_BYTES) {
+    const found = contents.learn(inode, offset, buffer)
+    const bytesAt = (start: number, end: number): Buffer =>
+      found.subarray(start - offset, end - offset)
+    const spans = pieces.get(offset / PIECE_BYTES) ?? []
+    const differs = ([start, hash, , , length]: StoredSpan): boolean =>
+      hashOf(bytesAt(start, start + length)) !== hash
+    if (spans.length > 0) pieces.set(offset / PIECE_BYTES, spans.filter(differs))
+    let gap = offset
+    for (const [start, , , , length] of [...spans, [offset + PIECE_BYTES, '', 0, 0, 0] as const]) {
+      const filled = withoutEndingZeros(bytesAt(gap, start)).length
+      if (filled > 0) stale.push([inode, gap, filled])
+      gap = start + length
+    }
     if (turns.isDue) await turns.next()
   }
-  return wanted.values()
 }

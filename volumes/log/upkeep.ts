@@ -17,6 +17,8 @@ export interface LogLimits {
   readonly inlineBytes: number
   /** The log may always have this size. */
   readonly logBytes: number
+  /** It may have this multiple of the manifest's size too, so manifests are a small share of all. */
+  readonly manifestWeight: number
   /** How often the primary looks for lost parts. */
   readonly inspectionMs: number
 }
@@ -25,6 +27,7 @@ export const LOG_LIMITS: LogLimits = {
   inlineCount: 500,
   inlineBytes: 256 * 1024,
   logBytes: 2 * 1024 * 1024,
+  manifestWeight: 8,
   inspectionMs: 30_000,
 }
 /** A log that compresses well still takes time to apply, so its changes count with this weight. */
@@ -82,11 +85,6 @@ export class Upkeep implements LogKeeper {
    */
   get repair(): Promise<void> | null {
     return this.#repair?.promise ?? null
-  }
-
-  /** The number of the last stored batch. */
-  get sequence(): number {
-    return (this.#entries.at(-1) ?? this.base).sequence
   }
 
   predecessorOf(sequence: number): string | null {
@@ -153,15 +151,15 @@ export class Upkeep implements LogKeeper {
   }
 
   #isBaseDue(): boolean {
-    const { logBytes } = this.#limits
+    const { logBytes, manifestWeight } = this.#limits
     if (this.#weight < this.#checkedWeight + CHECKED_SHARE * logBytes) return false
     this.#checkedWeight = this.#weight
-    const { dirtyBytes, tree } = this.#parts.copy
+    const { dirty, tree } = this.#parts.copy
     const { sizeBytes } = tree
     const growth = sizeBytes - (this.base.sizeBytes ?? 0)
     const needless = this.#weight + Math.max(0, -growth)
-    const allowed = Math.min(dirtyBytes, Math.max(0, growth) + REWRITTEN_SHARE_MAX * sizeBytes)
-    return needless > logBytes + this.base.bytes + allowed
+    const allowed = Math.min(dirty.bytes, Math.max(0, growth) + REWRITTEN_SHARE_MAX * sizeBytes)
+    return needless > logBytes + manifestWeight * this.base.bytes + allowed
   }
 
   async #inspect(signal: AbortSignal): Promise<void> {
@@ -180,12 +178,14 @@ export class Upkeep implements LogKeeper {
   }
 
   async #renewBase(): Promise<void> {
-    const earlier = await this.#parts.term.persist(async (signal) => {
+    const manifest = await this.#parts.term.persist(async (signal) => {
       await this.#inspect(signal)
       return this.#lost.has(this.base.file) ? null : this.#manifest(signal)
     })
     const lost = new Set(this.#lost)
-    const { base, files } = await writeBase(this.#parts, this.base, earlier, lost)
+    const { format } = this.base
+    const earlier = manifest && { manifest, format, lost, entries: () => this.#entries }
+    const { base, files } = await writeBase(this.#parts, this.base, earlier)
     this.base = base
     this.#packs = files
     // A loss that was noticed meanwhile needs a further base.

@@ -59,7 +59,7 @@ export class CommandLauncher implements Launcher {
     const code = await new Program({
       folder: folder.path,
       env,
-      files: new FileSystem({ copy, isLocal: () => false, log() {} }),
+      files: new FileSystem({ copy, isLocal: () => false }),
       room: () => null,
       onFailure() {},
       synced: null,

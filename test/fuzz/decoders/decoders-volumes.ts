@@ -5,7 +5,7 @@ import { encodeJson } from '../../../base/json.ts'
 import type { KvItem } from '../../../protocol/protocol.ts'
 import { type BaseRecord, decodeBase } from '../../../protocol/volume-records.ts'
 import { decodeRoute, encodeRoute, type Route } from '../../../protocol/volumes.ts'
-import { type Change, decodeChanges, encodeChange } from '../../../volumes/copy/changes.ts'
+import { type Change, decodeChanges, encodeHead } from '../../../volumes/copy/changes.ts'
 import { type Batch, batchesIn } from '../../../volumes/log/batches.ts'
 import { decodeEntry, encodeEntry, type LogEntry } from '../../../volumes/store.ts'
 import { type AnyRow, orNull, row, throwing } from './rows.ts'
@@ -44,7 +44,8 @@ export const VOLUME_DECODERS: readonly AnyRow[] = [
       }),
       { maxLength: 3 },
     ),
-    encode: (changes) => Buffer.concat(changes.map(encodeChange)),
+    encode: (changes) =>
+      Buffer.concat(changes.flatMap((one) => [encodeHead(one, one.bytes.length), one.bytes])),
     decode: throwing((input) => [...decodeChanges(viewOf(input))], Error),
     // One changed digit makes an exponent of a time, and JSON cannot write the infinite result.
     again: 'no',

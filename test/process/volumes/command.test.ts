@@ -228,11 +228,14 @@ mounted('a missing command is refused', async () => {
 test('a name or a number in the log cannot lead out of a copy', () => {
   const copy = LocalCopy.empty(new Contents(temporaryDirectory()), 0o700)
   const create = (id: number, name: string) => () =>
-    copy.replay({
-      edit: { type: 'create', parent: 1, name, id, mode: 0o100600 },
-      atUs: 0,
-      bytes: Buffer.alloc(0),
-    })
+    copy.replay(
+      {
+        edit: { type: 'create', parent: 1, name, id, mode: 0o100600 },
+        atUs: 0,
+        bytes: Buffer.alloc(0),
+      },
+      { batch: 1, at: 0 },
+    )
   for (const [at, name] of ['..', '../a', '', '\u012e\u012e'].entries())
     assert.throws(create(at + 2, name), /cannot have the name/)
   assert.throws(create('../a' as never, 'a'), /unused number/)

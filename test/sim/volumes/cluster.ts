@@ -219,6 +219,8 @@ export class Cluster {
     if (isNewBase) {
       const { file } = JSON.parse(this.#text('base'))
       const { packs } = await decodeManifest(this.#bucket.get(file) as Uint8Array)
+      if (packs.some(([name]) => name.startsWith('log/')))
+        this.#events.count('base that points into the log')
       this.#baseFiles = [file, ...packs.map(([name]) => name)]
     }
     const entries = [...this.#keys]

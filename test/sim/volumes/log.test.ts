@@ -8,7 +8,7 @@ import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { inParallel } from '../../../base/in-parallel.ts'
 import { connect } from '../../../client/client.ts'
-import { LocalCopy } from '../../../volumes/copy/local-copy.ts'
+import { Dirty } from '../../../volumes/copy/dirty.ts'
 import { Turns } from '../../../volumes/turns.ts'
 import { closeLabs, openLab } from '../../support/gateway-lab.ts'
 import { SEED } from '../../support/seed.ts'
@@ -22,6 +22,7 @@ const PARALLEL_WORLDS = Math.min(4, WORLDS)
 const EXTRA_WORLDS_MAX = 10
 const SITUATIONS = [
   ...['base after noteBase', 'base after restore', 'outdated replica'],
+  ...['resumed copy', 'base after resume', 'base that points into the log'],
   ...['killed primary', 'deposed primary', 'repaired loss', 'removed files'],
   ...['lost request', 'late request', 'unanswered request'],
 ]
@@ -29,8 +30,8 @@ const SITUATIONS = [
 // These volumes are small. So that they behave like large ones, long work gives way at each chance,
 // and a short log already outweighs the changed pieces.
 Object.defineProperty(Turns.prototype, 'isDue', { get: () => true })
-const dirtyBytes = Object.getOwnPropertyDescriptor(LocalCopy.prototype, 'dirtyBytes')?.get
-Object.defineProperty(LocalCopy.prototype, 'dirtyBytes', {
+const dirtyBytes = Object.getOwnPropertyDescriptor(Dirty.prototype, 'bytes')?.get
+Object.defineProperty(Dirty.prototype, 'bytes', {
   get() {
     return dirtyBytes?.call(this) / 256
   },

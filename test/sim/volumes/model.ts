@@ -3,7 +3,8 @@ import { constants } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import type { Dice } from '../../../node/testing/dice.ts'
 import type { Place } from '../../../volumes/copy/changes.ts'
-import { type LocalCopy, PIECE_BYTES } from '../../../volumes/copy/local-copy.ts'
+import { PIECE_BYTES } from '../../../volumes/copy/dirty.ts'
+import type { LocalCopy } from '../../../volumes/copy/local-copy.ts'
 import { type Inode, isFile, ROOT_ID } from '../../../volumes/copy/tree.ts'
 import type { FileSystem } from '../../../volumes/fuse/file-system.ts'
 import { seededBytes } from '../../support/seeded-bytes.ts'
@@ -48,6 +49,7 @@ export class RandomProgram {
   readonly #dice: Dice
   readonly #names = new Map<string, Inode>()
   readonly #bytes = new Map<Inode, Buffer>()
+  #lastWrite: readonly [Inode, end: number] | undefined
 
   constructor(files: FileSystem, dice: Dice) {
     this.#files = files
@@ -73,21 +75,28 @@ export class RandomProgram {
     const dice = this.#dice
     const files = [...this.#bytes.keys()].filter(({ id }) => this.#files.copy.tree.inodes.has(id))
     if (files.length < 3 || dice.below(5) === 0) return this.#changeName()
-    const inode = dice.pick(files)
+    const [last, lastEnd] = this.#lastWrite ?? []
+    const goesOn = files.includes(last as Inode) && dice.below(4) === 0
+    const inode = goesOn ? (last as Inode) : dice.pick(files)
     const old = this.#bytes.get(inode) as Buffer
     const border = dice.pick([dice.below(4) * PIECE_BYTES, dice.below(24) * BLOCK_BYTES])
-    const at = Math.max(0, border + dice.pick([0, 0, -1, 1, -dice.below(3000)]))
+    const at = goesOn
+      ? (lastEnd as number)
+      : Math.max(0, border + dice.pick([0, 0, -1, 1, -dice.below(3000)]))
     if (dice.below(3) === 0) {
       this.#files.set(inode, { size: at })
       this.#bytes.set(inode, Buffer.concat([old], at))
       return
     }
-    const length = dice.magnitude(1, dice.pick([6000, 6000, 6000, 5 * PIECE_BYTES]))
+    const length =
+      dice.magnitude(1, dice.pick([6000, 6000, 6000, 5 * PIECE_BYTES])) +
+      dice.pick([0, 0, 0, 0, 40_000])
     const bytes = dice.below(8) ? NOISE.subarray(dice.below(PIECE_BYTES)) : Buffer.alloc(length)
     const changed = Buffer.concat([old], Math.max(old.length, at + length))
     bytes.copy(changed, at, 0, length)
     this.#files.write(inode, at, bytes.subarray(0, length))
     this.#bytes.set(inode, changed)
+    this.#lastWrite = [inode, (at + length) % (6 * PIECE_BYTES)]
   }
 
   #changeName(): void {

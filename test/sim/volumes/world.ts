@@ -11,6 +11,7 @@ import { onAbort } from '../../../client/signals.ts'
 import { Dice } from '../../../node/testing/dice.ts'
 import { Contents } from '../../../volumes/copy/contents.ts'
 import { LocalCopy } from '../../../volumes/copy/local-copy.ts'
+import type { VolumeFolder } from '../../../volumes/folder.ts'
 import { FileSystem } from '../../../volumes/fuse/file-system.ts'
 import { writeBase } from '../../../volumes/log/base-writer.ts'
 import { Checkpoint, encodeCheckpoint } from '../../../volumes/log/checkpoint.ts'
@@ -18,6 +19,8 @@ import { LogReader } from '../../../volumes/log/log-reader.ts'
 import { LogWriter } from '../../../volumes/log/log-writer.ts'
 import { restore } from '../../../volumes/log/restore.ts'
 import { Upkeep } from '../../../volumes/log/upkeep.ts'
+import { Restorer } from '../../../volumes/restorer.ts'
+import { Room } from '../../../volumes/room.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from '../../../volumes/store.ts'
 import { Term } from '../../../volumes/term.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
@@ -37,6 +40,8 @@ interface History {
   /** The position of the state with which its successor began. */
   inherited: number
 }
+
+type Disk = Pick<VolumeFolder, 'checkpoint' | 'incoming'> & { contents: Contents }
 
 const begin = (store: VolumeStore): Promise<Term | null> =>
   Term.begin({ store, ttlMs: TTL_MS, say() {}, candidate: { id: 'sim' } })
@@ -78,7 +83,7 @@ export class VolumeWorld {
   async run(): Promise<void> {
     const term = (await begin(this.#cluster.store)) as Term
     const copy = LocalCopy.empty(new Contents(`${this.#folder}/0`), 0o755)
-    const files = new FileSystem({ copy, isLocal: () => false, log() {} })
+    const files = new FileSystem({ copy, isLocal: () => false })
     const program = new RandomProgram(files, this.#dice)
     for (let left = 40; left > 0; left--) program.step()
     await writeBase(
@@ -96,29 +101,41 @@ export class VolumeWorld {
   }
 
   async #runMachine(folder: string): Promise<void> {
-    let contents = new Contents(folder)
+    const disk = { contents: new Contents(folder), checkpoint: null, incoming: '' }
     while (!this.#over.signal.aborted) {
       const process: Process = { stop: new AbortController() }
       const { signal } = process.stop
       const forget = onAbort(this.#over.signal, () => process.stop.abort())
-      await this.#round(process, contents).catch((error) => {
+      await this.#round(process, disk).catch((error) => {
         if (error instanceof Outdated) this.#count('outdated replica')
         else if (!isInterruption(error, signal)) this.#fail(error)
       })
       forget()
-      contents.close()
+      disk.contents.close()
       // Only a kill loses the checksums, which are in memory.
-      if (signal.aborted) contents = new Contents(folder)
+      if (signal.aborted) disk.contents = new Contents(folder)
       process.stop.abort()
       await this.#cluster.expire(process)
     }
   }
 
-  async #round(process: Process, contents: Contents): Promise<void> {
+  async #round(process: Process, disk: Disk): Promise<void> {
+    const { contents } = disk
     const { signal } = process.stop
     const store = this.#cluster.storeOf(process)
     const first = (await ask(() => store.base(signal), signal)) as BaseRecord
-    const copy = await restore({ store, contents, signal }, first)
+    const restorer = new Restorer(
+      store,
+      disk as VolumeFolder,
+      'sim',
+      new Room(store, contents, 'sim'),
+    )
+    const resumed = await ask(() => restorer.resume(first, signal), signal).catch((error) =>
+      error instanceof Outdated ? null : Promise.reject(error),
+    )
+    if (resumed !== null) this.#count('resumed copy')
+    disk.checkpoint = null
+    const copy = resumed ?? (await restore({ store, contents, signal }, first))
     const reader = new LogReader(store, copy, signal)
     let term: Term | null = null
     try {
@@ -136,11 +153,14 @@ export class VolumeWorld {
       await reader.catchUp((request) => ask(request, signal))
       const base = (await ask(() => store.base(signal), signal)) as BaseRecord
       const history = await this.#takeOver(process, copy, base)
-      const kind = base.sequence > first.sequence ? 'base after noteBase' : 'base after restore'
+      const start = resumed === null ? 'base after restore' : 'base after resume'
+      const kind = base.sequence > first.sequence ? 'base after noteBase' : start
       await this.#lead({ term, copy, base, history }, () => this.#count(kind))
     } finally {
       reader.close()
       await term?.lease.release()
+      // A power cut leaves no checkpoint.
+      if (this.#dice.below(4) > 0) await restorer.save(copy, first)
     }
   }
 
@@ -175,7 +195,7 @@ export class VolumeWorld {
   ): Promise<void> {
     const { term, copy, base, history } = parts
     const dice = this.#dice
-    const writer = new LogWriter(term, copy.sequence, () => upkeep)
+    const writer = new LogWriter(term, copy, () => upkeep)
     const files = new FileSystem({ copy, isLocal: () => false, log: (one) => writer.add(one) })
     const program = new RandomProgram(files, dice)
     const change = async (count: number): Promise<void> => {
@@ -203,7 +223,8 @@ export class VolumeWorld {
     const limits = {
       inlineCount: dice.between(2, 6),
       inlineBytes: 20_000,
-      logBytes: 2000,
+      logBytes: dice.pick([2000, 2000, 50_000]),
+      manifestWeight: 1,
       inspectionMs: 300,
     }
     const upkeep: Upkeep = new Upkeep({ term, copy, log: { cut, stored }, say() {} }, base, limits)

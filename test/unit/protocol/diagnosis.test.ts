@@ -269,6 +269,8 @@ const TABLE: Readonly<Record<string, readonly [Situation, string, string?]>> = {
   'a volume has no replica': [{ volumes: [{ ...VOLUME, replicas: [] }] }, 'degraded 3 volume-no-replica()'],
   'the program of a volume fails':
     [{ volumes: [{ ...VOLUME, failures: [{ machine: 'a', failure: 'it was killed' }] }] }, 'degraded 3 volume-failing()'],
+  'a volume that does not fit on a disk':
+    [{ volumes: [{ ...VOLUME, replicas: [], cramped: [{ machine: 'b', lackBytes: 5e9 }] }] }, 'degraded 3 volume-no-room()'],
   'a replica of a volume is behind':
     [{ volumes: [{ ...VOLUME, replicas: [{ machine: 'b', behindMs: 30_000 }] }] }, 'degraded 3 volume-replica-behind()'],
   'a stray file beside a volume':

@@ -25,11 +25,16 @@ import {
   volumeKeysOf,
   volumePrefixOf,
 } from '../../../../protocol/volumes.ts'
-import { decodeChanges, encodeChange } from '../../../../volumes/copy/changes.ts'
+import { decodeChanges, encodeHead } from '../../../../volumes/copy/changes.ts'
 import type { LocalCopy } from '../../../../volumes/copy/local-copy.ts'
 import { type Inode, isFile, ROOT_ID } from '../../../../volumes/copy/tree.ts'
 import { VolumeFolder } from '../../../../volumes/folder.ts'
-import { BatchDecoder, BatchEncoder, batchesIn } from '../../../../volumes/log/batches.ts'
+import {
+  BatchDecoder,
+  BatchEncoder,
+  batchesIn,
+  INLINE_BYTES_MAX,
+} from '../../../../volumes/log/batches.ts'
 import { attributesOf, decodeManifest } from '../../../../volumes/log/manifest.ts'
 import { restore } from '../../../../volumes/log/restore.ts'
 import { rebuild } from '../../../../volumes/plain-folder.ts'
@@ -120,11 +125,17 @@ test('each entry, batch and change of the log is written as it was', async () =>
       const records = await decoder.decode(batch)
       const changes = [...decodeChanges(records)]
       for (const { edit } of changes) seen.add(edit.type)
-      assert.ok(Buffer.concat(changes.map(encodeChange)).equals(records))
+      assert.ok(
+        Buffer.concat(
+          changes.flatMap((one) => [encodeHead(one, one.bytes.length), one.bytes]),
+        ).equals(records),
+      )
       // The compressed bytes may differ between versions of Brotli.
       if (batch.kind === 1) encoder.reset()
       const [written] = batchesIn(await encoder.encode(batch.sequence, records))
-      assert.equal({ ...written, payload: null }, { ...batch, payload: null })
+      // Bytes that do not shrink are compressed alone, which that release can read too.
+      const kind = batch.payload.length > INLINE_BYTES_MAX ? written?.kind : batch.kind
+      assert.equal({ ...written, payload: null }, { ...batch, kind, payload: null })
     }
   }
   decoder.close()

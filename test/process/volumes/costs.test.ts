@@ -1,0 +1,79 @@
+// timeout: 300 s
+// long
+/** What a volume sends and fetches, and what it does to a small disk. */
+import { mkdirSync } from 'node:fs'
+import { test } from 'uvu'
+import * as assert from 'uvu/assert'
+import { cleanUp, eventually } from '../../support/process/harness.ts'
+import { asAdmin } from '../../support/process/s3-cluster.ts'
+import { hasFindings, type Machine, machinesOf, mayMount, ok, tokenForRun } from './lab.ts'
+import { meterOf, rewriting } from './meter.ts'
+
+const mounted = mayMount() ? test : test.skip
+const asRoot = process.getuid?.() === 0 ? mounted : test.skip
+test.after.each(cleanUp)
+
+const baseOf = ({ node }: Machine) =>
+  asAdmin(node, async (admin) => JSON.parse(`${await admin.get('volumes/notes/base')}`))
+
+mounted('new bytes cross the line once, and a clean stop needs no fetch', async () => {
+  const [first, second, third] = (await machinesOf(3, 1)) as [Machine, Machine, Machine]
+  const token = await tokenForRun(first)
+  const [primary, replica] = await Promise.all([meterOf(first, token), meterOf(second, token)])
+  await primary.join()
+  await replica.join()
+  const written = await primary.during(async () => {
+    await first.sh('dd if=/dev/urandom of=large bs=4k count=10240')
+    await first.python(rewriting('large', 4))
+  })
+  assert.ok((await baseOf(first)).sequence > 20, 'the rewritten pages have caused a base')
+  assert.ok(
+    written.sent < 40 + 3 * 4,
+    `40 MiB were written and 4 rewritten, and ${written.sent} sent`,
+  )
+
+  // The replica misses batches that continue a stream.
+  await first.sh('head -c 8000000 /dev/urandom > newer; echo one >> lines')
+  await replica.during(async () => {}, 500)
+  await second.run.stop()
+  await first.sh('echo two >> lines')
+  const again = await replica.during(replica.join, 500)
+  assert.ok(again.fetched < 0.1, `the replica fetched ${again.fetched} MiB`)
+  const tree = await first.ask('/tree')
+  await first.run.stop()
+  await second.says('is the primary')
+  assert.equal(await second.ask('/tree'), tree)
+  const back = await primary.during(primary.join, 500)
+  assert.ok(back.fetched < 0.1, `the former primary fetched ${back.fetched} MiB`)
+
+  // A base of a resumed copy has the changes from before its stop too.
+  await second.run.stop()
+  await first.says('is the primary')
+  const { sequence } = await baseOf(first)
+  await first.python(rewriting('newer', 6))
+  await eventually('a new base', async () => (await baseOf(first)).sequence > sequence, 30_000)
+  const last = await first.ask('/tree')
+  await first.run.stop()
+  await third.join()
+  assert.equal(await third.ask('/tree'), last)
+})
+
+asRoot('a replica stands back while the volume does not fit on its disk', async () => {
+  const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
+  await first.join()
+  mkdirSync(second.folder)
+  const mount = `mount -t tmpfs -o size=100m none ${second.folder} && exec "$@"`
+  await second.join([], ['unshare', '--mount', 'sh', '-c', mount, 'sh'])
+  await first.sh('head -c 130000000 /dev/urandom > large')
+  await second.says('lacks space for the volume')
+  await hasFindings(first, 'volume-no-room')
+  assert.match(await ok(first, 'volumes'), 'no replica')
+  assert.not.match(second.run.stderr, 'ENOSPC')
+  await first.sh('rm large; echo kept > small')
+  await hasFindings(first, '')
+  await first.run.stop()
+  await second.says('is the primary')
+  assert.is(await second.sh('ls; cat small'), 'small\nkept\n')
+})
+
+test.run()

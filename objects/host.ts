@@ -36,6 +36,8 @@ export interface ClusterView {
   readonly isLeader: boolean
   /** The leader's member id, if this node knows one. */
   readonly leader?: number | undefined
+  /** It changes with the Raft term, and whenever a link comes up, however briefly. */
+  readonly epoch?: string
   /** The members, at least as recent as the catalog. */
   readonly members: readonly Member[]
 }

@@ -91,6 +91,8 @@ import { buildStatus, type StatusParts, whyNotReady } from './status.ts'
 const NO_NOTES = {}
 
 export class Runtime implements Service, TransportEvents {
+  /** How many links have come up since the start. */
+  linksMade = 0
   readonly sideFiles: SideFiles
   readonly #parts: RuntimeParts
   readonly #self: PeerIdentity
@@ -394,6 +396,7 @@ export class Runtime implements Service, TransportEvents {
     const peer = nodeKey.slice(0, 8)
     const relay = link.relayKey === null ? {} : { relay: link.relayKey.slice(0, 8) }
     this.#parts.log('info', 'link.up', { peer, name, clusterId, carrier: link.carrier, ...relay })
+    this.linksMade++
     this.#alarms.refusals.linked(nodeKey, name)
     const news = this.#peers.linkUp(link)
     this.#founding.linkUp(nodeKey, hello)

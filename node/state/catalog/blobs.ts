@@ -73,6 +73,7 @@ export function* commitBlob(
     return 'outdated'
   }
   catalog.table.delete(KEYS.pending(id))
+  catalog.recent?.used.add(id)
   const pace = new Pace()
   const born = catalog.counter(KEYS.era).count
   for (const [index, { crc, holders }] of chunks.entries()) {
@@ -108,6 +109,7 @@ export function keep(catalog: Catalog, blob: string, kept: KeptBlob): void {
 
 export function discardBlob(catalog: Catalog, blob: string): void {
   catalog.table.set(KEYS.garbage(blob), new Uint8Array(0))
+  if (catalog.recent?.used.delete(blob)) catalog.recent.garbage.add(blob)
 }
 
 /** Takes the blob out of the state `kept`, and returns whether it was in that state. */
@@ -146,6 +148,7 @@ export function* freeBlobs(catalog: Catalog, { blobs }: Change<'freeBlobs'>): Sl
       break
     }
     catalog.table.delete(KEYS.garbage(blob))
+    catalog.recent?.garbage.delete(blob)
   }
   addTo(catalog, KEYS.chunkChanges, 1)
   return 'done'

@@ -50,6 +50,14 @@ export interface HolderSet extends Counter {
  */
 export type AclSearch = { readonly found: string } | { readonly after: string | null }
 
+/** The blobs that were committed since some moment, and are not freed yet. */
+export interface RecentBlobs {
+  /** Names that moment. */
+  readonly since: string
+  readonly used: Set<string>
+  readonly garbage: Set<string>
+}
+
 const NO_RECORD: MemberRecord = Object.freeze({})
 const NOTHING = new Uint8Array(0)
 
@@ -75,6 +83,8 @@ export class Catalog {
    * catalog that was loaded from a snapshot has none.
    */
   observer: ((chunk: Chunk, isRemoved: boolean) => void) | null = null
+  /** Set by a leader while a member is out of reach. It is not part of the state. */
+  recent: RecentBlobs | null = null
   /** How far the search for a public ACL has come in each bucket. It is not part of the state. */
   readonly aclSearches = new Map<string, AclSearch>()
 

@@ -159,8 +159,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: the leader does not wait for a reader that is out of reach',
     file: 'objects/upkeep/collector.ts',
-    find: 'presentOf(host.view().members, store)',
-    replace: 'host.view().members.filter((one) => one.isReachable)',
+    find: 'isReachable || !away.includes(memberId)',
+    replace: 'isReachable',
     breaks,
     objectTroubles: ['partition', 'freeze'],
     seed: 18,

@@ -1,6 +1,8 @@
 /** What garbage collection ends, and what it leaves for a while. The clock is fake. */
+
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
+import { commitBlob, discardBlob } from '../../../node/state/catalog/blobs.ts'
 import { chunkName } from '../../../node/state/catalog/records.ts'
 import { updateStore } from '../../../node/state/catalog/rows.ts'
 import { pathOf } from '../../../objects/chunks/own-copies.ts'
@@ -27,6 +29,35 @@ test('the uploads of a member that stays out of reach end after replace-after, a
   assert.equal(writers(), [2, 3])
   await host.run(4000)
   assert.equal(writers(), [3])
+})
+
+test('while a member is out of reach, only the garbage that it may know waits', async () => {
+  const host = new FakeHost()
+  const store = host.randomId()
+  host.change({ type: 'createBucket', bucket: 'bucket', store, createdMs: 0, settings: {} })
+  const commit = () => {
+    const blob = host.randomId()
+    host.change({ type: 'beginBlob', blob, writer: 1 })
+    const fields = { blob: { id: blob, chunks: [{ crc: 0, holders: [1] }] } }
+    assert.is(commitBlob(host.catalog, fields, 1).next().value, 'done')
+    return blob
+  }
+  const waiting = async (blobs: string[]) => {
+    for (const blob of blobs) discardBlob(host.catalog, blob)
+    await host.run(3000)
+    return host.catalog.garbage('', 10)
+  }
+  const old = commit()
+  const members = [1, 2].map((memberId) => ({ memberId, isReachable: memberId === 1 }))
+  host.cluster = { ...host.cluster, members, epoch: 'first' }
+  runUpkeep(new ObjectStore(host))
+  await host.run(2000)
+  const recent = commit()
+  const seen = commit()
+  assert.equal(await waiting([old, recent]), [old])
+  // A link has come and gone between two runs of the collector.
+  host.cluster = { ...host.cluster, epoch: 'second' }
+  assert.equal(await waiting([seen]), [old, seen].sort())
 })
 
 test('after a take-over, the unknown chunks of an old disk stay for 7 days of running time', async () => {

@@ -5,6 +5,7 @@
 export async function* inChunks(
   source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   chunkBytes: number,
+  allocate: (size: number) => Buffer<ArrayBuffer> = Buffer.allocUnsafe,
 ): AsyncGenerator<Buffer> {
   if (!Number.isInteger(chunkBytes) || chunkBytes < 1)
     throw new RangeError(
@@ -18,7 +19,7 @@ export async function* inChunks(
   for await (const piece of source) {
     for (let at = 0; at < piece.length;) {
       if (length === chunk.length) {
-        const larger = Buffer.allocUnsafe(Math.min(chunkBytes, 4 * length || chunkBytes))
+        const larger = allocate(Math.min(chunkBytes, 4 * length || chunkBytes))
         larger.set(chunk)
         chunk = larger
       }

@@ -3,6 +3,7 @@
  * after `npm run build`. It needs root, nftables and Python 3. Nothing leaves this machine.
  *
  *   peers    single calls and uploads, in turns with `etcd` and `garage` from the PATH
+ *   uploads  what each of three uploads in a row does to the line
  *   follower writes at a follower: a put, a PUT, a free lock and a D1 write
  *   upkeep   what a repair and a backup do to the line
  *   app      an app with a database, from another home than its owner's
@@ -109,6 +110,15 @@ async function peers(town: Town): Promise<void> {
     })
     return { ...figures, 'upload: MB sent': sent / 1e6 }
   })
+}
+
+async function uploads(town: Town): Promise<void> {
+  const [{ s3 }] = await moveIn(town)
+  for (const name of ['first', 'second', 'third']) {
+    await medianMs(() => s3('PUT', 'one', randomBytes(204_800)), 5, 250)
+    print(await onLine(town, { name: `${name} upload` }, () => upload(s3, { count: PHOTOS / 2 })))
+    await linesIdle(town)
+  }
 }
 
 async function follower(town: Town): Promise<void> {
@@ -236,6 +246,7 @@ async function leader(town: Town): Promise<void> {
 
 const CASES: Record<string, (town: Town) => Promise<void>> = {
   peers,
+  uploads,
   follower,
   upkeep,
   jitter: (town) => wandering(town, 0),

@@ -2,18 +2,21 @@
  * The object store on three nodes. `npx tsx bench/objects.ts [transfer] [small] [calls] [large]
  * [many]` after `npm run build`. The DHT is private: nothing leaves this machine.
  *
- *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage or the last release
+ *   transfer an object of 256 MB, in turns with each of `--against`: minio, garage, baseline,
+ *            the last release, or `0.7.0@PATH` for that release on another executable of Node
  *   small    objects of `--kib`, likewise
  *   calls    the system calls of a PUT of 20 KiB, likewise; it needs root, perf and tracefs
  *   large    each node's peak memory for one object of `--megabytes`
  *   many     a cluster with `--objects` objects, in turns with one that has 1,000
  */
+
 import { randomBytes, randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { cleanUp, NodeProcess, Running } from '../test/support/process/harness.ts'
 import { startS3Cluster } from '../test/support/process/s3-cluster.ts'
 import { haveRelease, LAST_RELEASE, releaseCli } from '../test/support/release.ts'
 import { cpuMs, memoryMb, quiet } from './machine.ts'
+import { startBaseline } from './objects/baseline.ts'
 import { rateOf, roundTrip, type Send, type Target } from './objects/clients.ts'
 import { startGarage } from './objects/garage.ts'
 import { startMinio } from './objects/minio.ts'
@@ -56,10 +59,12 @@ const peers = values.against.split(',')
 function startPeer(name: string): Promise<Side> {
   if (name === 'minio') return startMinio()
   if (name === 'garage') return startGarage()
-  if (name === LAST_RELEASE && haveRelease(name))
-    return startS3Cluster(3, { cli: releaseCli(name) })
+  if (name === 'baseline') return startBaseline()
+  const [release, node = process.execPath] = name.split('@')
+  if (release === LAST_RELEASE && haveRelease(release))
+    return startS3Cluster(3, { cli: releaseCli(release), node })
   throw new Error(
-    `--against takes minio, garage, or ${LAST_RELEASE} in a full clone, not "${name}"`,
+    `--against takes minio, garage, baseline, or ${LAST_RELEASE} in a full clone, not "${name}"`,
   )
 }
 

@@ -55,8 +55,8 @@ import { KvMachine } from '../node/state/kv/kv.ts'
 import { MachineError, type StateMachine } from '../node/state/machine.ts'
 import { type Identity, openIdentity } from '../node/storage/identity.ts'
 import { storageIn } from '../node/storage/open-storage.ts'
+import { BulkPosts } from '../node/transport/bulk/bulk-posts.ts'
 import { addPunchedCarrier } from '../node/transport/carriers/punched-network.ts'
-import { MemberPosts } from '../node/transport/member-posts.ts'
 import { MemberStreams, type StreamHandler } from '../node/transport/member-streams.ts'
 import { createTransport } from '../node/transport/web-socket-transport.ts'
 import { clusterViewOf } from '../objects/in-node/node-host.ts'
@@ -111,7 +111,8 @@ export class LocalNode extends EventEmitter<NodeEvents> {
   readonly #identity: Identity
   readonly #transport: ReturnType<typeof createTransport>
   readonly #streams: MemberStreams
-  readonly #posts = new MemberPosts({
+  readonly #posts = new BulkPosts({
+    links: () => this.#transport.links,
     send: (to, frames) => this.#transport.send(to, frames),
     members: () => this.#configured,
   })
@@ -268,7 +269,9 @@ export class LocalNode extends EventEmitter<NodeEvents> {
       etcdVersion: options.etcdVersion,
       etcdOpenMembers: options.etcdOpenMembers,
       tls: this.#certificate?.pair ?? null,
-      onPeerUpgrade: (...peer) => this.#transport.handleUpgrade(...peer),
+      onPeerUpgrade: (request, socket, head, proved) =>
+        this.#posts.connections.take(request, socket, proved) ||
+        this.#transport.handleUpgrade(request, socket, head, proved),
       log,
     })
   }

@@ -55,7 +55,7 @@ interface FeatureParts {
   readonly runtime: Runtime
   readonly access: NodeAccess
   readonly certificate: Certificate | null
-  readonly posts: MemberPosts
+  readonly posts: Pick<MemberPosts, 'post' | 'handler'>
   readonly meter: Meter
   readonly identity: Identity
   readonly isKeyValue: boolean

@@ -38,7 +38,7 @@ interface Line {
 }
 
 const PIECE_BYTES = 64 * 1024
-const POST_BYTES_MAX = 4 * 2 ** 20
+export const POST_BYTES_MAX = 4 * 2 ** 20
 const PIECES_MAX = 4096
 const ARRIVING_MAX = 128
 const REASON_CHARS_MAX = 200
@@ -62,7 +62,7 @@ export class MemberPosts {
    * Takes each post. Its first piece arrives uncut. The message of its error reaches the
    * sender.
    */
-  handler: (pieces: readonly Uint8Array[]) => Promise<unknown> = () =>
+  handler: (pieces: readonly Uint8Array[], from: PeerIdentity) => Promise<unknown> = () =>
     Promise.reject(new Error('the member takes no posts'))
   readonly #parts: PostsParts
   readonly #lines = new Map<PeerId, Line>()
@@ -142,7 +142,7 @@ export class MemberPosts {
     if (leftBytes === 0) {
       // The promise keeps the handler, and its exceptions, out of the node's call stack.
       return void Promise.resolve(post.pieces)
-        .then(this.handler)
+        .then((pieces) => this.handler(pieces, line.peer))
         .then(
           () => answer(''),
           (error: Error) => answer(error.message || 'the member has failed'),

@@ -23,7 +23,7 @@ export interface StreamsParts {
    * Receives the frames of *posts*, the one-way messages of member-posts.ts, and is told of lost
    * links.
    */
-  readonly posts?: MemberPosts
+  readonly posts?: Pick<MemberPosts, 'receive' | 'linkDown' | 'close'>
 }
 
 interface Budget {

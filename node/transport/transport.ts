@@ -24,6 +24,10 @@ export interface Link {
   readonly hello: Hello
   /** Smoothed time from a ping to its pong in ms, null before the first. */
   readonly rttMs: number | null
+  /** The least round trip of the last minutes. */
+  readonly leastRttMs?: number | null
+  /** The address that this end has dialled, if it has. */
+  readonly url?: string | null
   /** Whether even the least round trip of the last minutes is too long for a LAN. */
   readonly isDistant?: boolean
   /**

@@ -61,7 +61,8 @@ export interface Demands {
 export interface Spread {
   /** The members that have synced the chunk. The list grows until `settled` resolves. */
   readonly holders: readonly number[]
-  readonly settled: Promise<unknown>
+  /** Its result is true if nothing can read the chunk's bytes any more. */
+  readonly settled: Promise<boolean>
 }
 
 /**
@@ -124,6 +125,10 @@ class QuorumWrite {
     if (this.holders.length >= this.#required && !this.#lacksZone(this.holders)) return 'durable'
     if (this.hasSoleHolder) return this.#isPatient && this.inflight.size > 0 ? 'writing' : 'durable'
     return this.inflight.size > 0 ? 'writing' : 'failed'
+  }
+
+  get isClean(): boolean {
+    return this.phase === 'durable' && this.inflight.size + this.#failures.length === 0
   }
 
   get hasSoleHolder(): boolean {
@@ -322,7 +327,7 @@ export class Spreader {
         }
         this.#tightBytes -= file.size
       }
-      const settled: Promise<unknown> = Promise.all(write.start().map(writeTo))
+      const settled = Promise.all(write.start().map(writeTo)).then(() => write.isClean)
       if (write.phase === 'failed') reject(write.error())
       else hedge().catch(reject)
       if (write.lacksSpare) addSpare().catch(reject)

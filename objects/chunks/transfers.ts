@@ -7,6 +7,7 @@ import { crc32 } from 'node:zlib'
 import { inChunks } from '../../base/in-chunks.ts'
 import { invariant } from '../../base/pure/assert.ts'
 import { mark } from '../../base/pure/marks.ts'
+import { returnBuffer, takeBuffer } from '../../base/spare-buffers.ts'
 import type { BlobFields } from '../../node/state/catalog/changes.ts'
 import type { Destination } from '../../node/state/catalog/limits.ts'
 import { CHUNK_BYTES, chunkName, type Extent } from '../../node/state/catalog/records.ts'
@@ -88,7 +89,7 @@ export class Transfers {
       const written = this.#pipelined(
         share,
         this.#queueOf(share),
-        inChunks(source, CHUNK_BYTES),
+        inChunks(source, CHUNK_BYTES, takeBuffer),
         async (bytes, index) => {
           const size = index * CHUNK_BYTES + bytes.length
           requireBlobSize(size)
@@ -102,6 +103,7 @@ export class Transfers {
           }
           const startMs = host.nowMs()
           const spread = await this.#spreader.spread(layout, file, bytes, { isOfApp, zones })
+          void spread.settled.then((isUnused) => isUnused && returnBuffer(bytes))
           // If a member is beyond the LAN, slow copies are due to its link, and are no sign of
           // load.
           if (!layout.members.some((one) => one.isDistant)) spreadMs = host.nowMs() - startMs

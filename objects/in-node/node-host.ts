@@ -59,7 +59,7 @@ export interface NodeHostParts {
   readonly logRoom: () => LogRoom
   readonly keysFingerprint: Host['keysFingerprint']
   readonly calls: MemberCalls
-  readonly posts: MemberPosts
+  readonly posts: Pick<MemberPosts, 'post' | 'handler'>
   readonly view: () => ClusterView
   readonly log: Log
 }
@@ -266,7 +266,7 @@ export function clusterViewOf(
   links: readonly Link[],
 ): ClusterView {
   const { members = [], voters } = runtime.replica?.committed?.configuration ?? {}
-  const { role, leader } = runtime.replica?.raft ?? {}
+  const { role, leader, term } = runtime.replica?.raft ?? {}
   const isSame = (a: PeerIdentity, b: PeerIdentity): boolean =>
     a.nodeKey === b.nodeKey && a.storageId === b.storageId
   const self = members.find((one) =>
@@ -275,6 +275,7 @@ export function clusterViewOf(
   return {
     self: self?.memberId ?? 0,
     isLeader: role === 'leader',
+    epoch: `${term}.${runtime.linksMade}`,
     leader: members.find((one) => peerIdOf(one) === leader)?.memberId,
     members: members.map((one) => {
       const link = links.findLast(({ hello }) => isSame(hello, one))

@@ -270,8 +270,12 @@ export class PeerLink implements Link {
     return this.#queue.bytes
   }
 
+  get leastRttMs(): number | null {
+    return this.#queue.leastRttMs
+  }
+
   get isDistant(): boolean {
-    return (this.#queue.leastRttMs ?? 0) >= DISTANT_MS
+    return (this.leastRttMs ?? 0) >= DISTANT_MS
   }
 
   get roomBytes(): number {

@@ -286,6 +286,8 @@ export interface NodeOptions {
   readonly runtime?: RuntimeName
   /** The dist/node/cli.js of another build, which Node runs. */
   readonly cli?: string
+  /** Another executable of Node for `cli`. */
+  readonly node?: string
   /** More flags of `join`. */
   readonly args?: readonly string[]
   /** The directory of exactly this node; without it the node takes a slot under the data root. */
@@ -362,7 +364,7 @@ export class NodeProcess {
       ...(options.prefix ?? []),
       ...(options.cli === undefined
         ? runtimeCommand(options.runtime ?? 'node')
-        : [...NODE, options.cli]),
+        : [...NODE.with(0, options.node ?? process.execPath), options.cli]),
       'join',
       options.topic ?? TOPIC,
       '--log',

@@ -27,6 +27,11 @@ const DRAIN_MS = 300
  * traffic, which has priority.
  */
 const WANDER_MS_MAX = 120
+/**
+ * Jitter is forgotten after this many short round trips in a row, over this time. A sender's own
+ * queue hides that the jitter has ended, so this happens between two transfers.
+ */
+const CALM = { samples: 5, ms: 3000 }
 /** Other background senders keep the delay at the target, or at most this far above it. */
 const TOLERANCE_MS = 15
 /** A sender counts as having slowed down when its rate is at most this share of its peak rate. */
@@ -105,6 +110,8 @@ export class BaseDelay {
    */
   #retry = { atMs: 0, pauseMs: TRIAL_MS }
   #peakRate = 0
+  /** The round trips since the last one above the target of a line without jitter. */
+  #calm = { sinceMs: 0, count: 0 }
   /**
    * Since when the sender has slowed down, and the round trips that were sampled once SETTLE_MS had
    * passed.
@@ -122,7 +129,11 @@ export class BaseDelay {
   }
 
   get targetMs(): number {
-    return this.ms + Math.max(this.ms / 4 + QUEUE_MS, 1.25 * this.wanderMs)
+    return Math.max(this.#plainTargetMs, this.ms + 1.25 * this.wanderMs)
+  }
+
+  get #plainTargetMs(): number {
+    return this.ms + this.ms / 4 + QUEUE_MS
   }
 
   /** Whether this round trip is too long for jitter, so that only a queue explains it. */
@@ -136,7 +147,9 @@ export class BaseDelay {
     this.#period = period
     if (this.#minima.push(leastMs) > PERIODS) this.#minima.shift()
     this.ms = Math.min(...this.#minima)
-    if (period >= this.#wander.untilPeriod) this.#wander.rttMs = 0
+    if (rttMs > this.#plainTargetMs) this.#calm = { sinceMs: nowMs, count: 0 }
+    const isCalm = ++this.#calm.count > CALM.samples && nowMs > this.#calm.sinceMs + CALM.ms
+    if (isCalm || period >= this.#wander.untilPeriod) this.#wander.rttMs = 0
   }
 
   /**

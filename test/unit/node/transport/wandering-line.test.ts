@@ -56,7 +56,10 @@ function backup(delay: Delay): Router {
 }
 
 /** A further link begins every 5 s. A lost packet holds up all behind it for a round trip. */
-function streams(delay: Delay, { links = 1, lossPpm = 0, mbit = 20 } = {}): Router {
+function streams(
+  delay: Delay,
+  { links = 1, lossPpm = 0, mbit = 20, isIdle = (_: number): boolean => false } = {},
+): Router {
   const router = new Router()
   const dice = new Dice(1)
   const uplink = new Uplink()
@@ -74,7 +77,11 @@ function streams(delay: Delay, { links = 1, lossPpm = 0, mbit = 20 } = {}): Rout
     for (const link of all.slice(0, 1 + Math.floor(nowMs / 5000))) {
       const { window, due } = link
       while ((due[link.next] ?? Number.NaN) <= nowMs) window.answered(link.next++, nowMs)
-      while (!window.isFull && window.streamRoom(nowMs) === 'all') {
+      if (isIdle(nowMs) && nowMs % 500 === 0) {
+        window.pinged(due.length, nowMs)
+        due.push(Math.max(due.at(-1) ?? 0, nowMs + router.queueMs + delay(nowMs, dice)))
+      }
+      while (!isIdle(nowMs) && !window.isFull && window.streamRoom(nowMs) === 'all') {
         const bytes = window.streamPieceBytes(nowMs)
         router.take((bytes * 20) / mbit)
         window.wrote(bytes, true)
@@ -120,6 +127,12 @@ test('streams that share a thin line take their own queue for no wandering', () 
     const { meanMs } = streams(STEADY, { links, mbit })
     assert.ok(meanMs < 50, `${links} links on ${mbit} Mbit/s: ${meanMs} ms`)
   }
+})
+
+test('a moment of jitter in one upload leaves no long queue in the next', () => {
+  const delay: Delay = (nowMs, dice) => (nowMs > 2000 && nowMs < 6000 ? 100 : STEADY(nowMs, dice))
+  const { meanMs } = streams(delay, { isIdle: (nowMs) => nowMs > 6000 && nowMs < 11_000 })
+  assert.ok(meanMs < 35, `${meanMs} ms`)
 })
 
 test.run()

@@ -206,6 +206,20 @@ export class ObjectStore {
   }
 
   /**
+   * Rejects if an upload would be refused for its rights or its bucket. A node that has a link to
+   * its leader asks that only before it refuses, because the commit checks both again.
+   */
+  async requireWritable(caller: Caller, path: ObjectPath): Promise<void> {
+    const { bucket, key } = path
+    const { leader, members } = this.host.view()
+    const checkCurrent = (): Promise<void> => this.read(caller, 'write', path, () => {})
+    if (!members.some(({ memberId, isReachable }) => memberId === leader && isReachable))
+      return checkCurrent()
+    const isAllowed = (): boolean => covers(caller.rights().write, bucket, key)
+    await this.#readApplied(bucket, isAllowed, () => {}).catch(checkCurrent)
+  }
+
+  /**
    * Stores an object. A small one goes into the log, unless such objects have filled their share of
    * the state.
    */

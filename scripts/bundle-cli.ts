@@ -1,7 +1,7 @@
 /**
- * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one of three
- * bundles: cli.cjs has all commands, cli-short.cjs only those that scripts call in loops, and
- * cli-host.cjs only `serve`. Commands start faster that way, and a host takes less memory
+ * The last step of the build: makes the executable, dist/node/raft-p2p.cjs. It loads one bundle.
+ * cli.cjs has all commands, and each of the others only some, because Node parses all of a file
+ * before it runs any of it. Commands start faster that way, and a host or a `run` takes less memory
  * (docs/internals/decisions.md). Packages stay outside the bundles, and the library stays as the
  * compiler wrote it.
  */
@@ -9,14 +9,19 @@ import { chmodSync, cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
-import { KEY_COMMANDS } from '../cli/keys/commands.ts'
-import { LOCK_COMMANDS } from '../cli/locks/commands.ts'
+import { TABLE } from '../cli/table.ts'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const SOURCE = join(ROOT, 'cli/cli.ts')
 const OUT = join(ROOT, 'dist/node')
-/** The commands of the short bundle, by the folder that declares them. */
-const SHORT_COMMANDS = { keys: KEY_COMMANDS, locks: LOCK_COMMANDS }
+/** The small bundles, each with the folders of cli/ whose commands it runs. */
+const PARTS = {
+  short: ['keys', 'locks'],
+  files: ['objects'],
+  admin: ['cluster', 'users', 'backup', 'undo', 'transfer'],
+  apps: ['functions', 'd1'],
+  run: ['run'],
+}
 const { dependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
 /** A module finds other files from its own place in dist/, as it does without the bundle. */
@@ -62,7 +67,7 @@ function onlyCommands(isKept: (folder: string, path: string) => boolean): Plugin
     setup({ onResolve }) {
       onResolve({ filter: /^\./ }, ({ kind, importer, path }) => {
         const isOther =
-          basename(importer) === 'commands.ts' && !isKept(basename(dirname(importer)), path)
+          importer.endsWith('commands.ts') && !isKept(basename(dirname(importer)), path)
         return kind === 'dynamic-import' && isOther ? { external: true } : null
       })
     },
@@ -99,7 +104,9 @@ function writeProgram(name: string, lines: readonly string[]): void {
 
 await Promise.all([
   bundle('cli.cjs', []),
-  bundle('cli-short.cjs', [onlyCommands((folder) => folder in SHORT_COMMANDS)]),
+  ...Object.entries(PARTS).map(([name, folders]) =>
+    bundle(`cli-${name}.cjs`, [onlyCommands((folder) => folders.includes(folder))]),
+  ),
   bundle('cli-host.cjs', [onlyCommands((_, path) => path === './serve.ts')]),
 ])
 
@@ -110,13 +117,17 @@ for (const file of ['lib/main.js', 'LICENSE.md']) {
   })
 }
 
-const shortCommands = Object.values(SHORT_COMMANDS)
-  .flat()
-  .map(({ usage }) => usage.split(' ')[0])
+const bundleOf: Record<string, string> = {}
+for (const [name, folders] of Object.entries(PARTS))
+  for (const folder of folders) {
+    const declared = Object.values(await import(`../cli/${folder}/commands.ts`)).flat()
+    for (const { usage } of TABLE.filter((entry) => declared.includes(entry)))
+      bundleOf[`${usage.split(' ')[0]}`] = `./cli-${name}.cjs`
+  }
+bundleOf.serve = './cli-host.cjs'
 writeProgram('raft-p2p.cjs', [
-  `const isShort = ${JSON.stringify(shortCommands)}.includes(process.argv[2])`,
-  "const isHost = process.argv[2] === 'serve'",
-  "require(isShort ? './cli-short.cjs' : isHost ? './cli-host.cjs' : './cli.cjs')",
+  `const bundles = new Map(${JSON.stringify(Object.entries(bundleOf))})`,
+  "require(bundles.get(process.argv[2]) ?? './cli.cjs')",
 ])
 // Commands start other commands through this file, with or without the bundles (own-command.ts).
 writeProgram('cli.js', [

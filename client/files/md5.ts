@@ -22,6 +22,12 @@ const SINES = Int32Array.from({ length: 64 }, (_, step) => Math.abs(Math.sin(ste
 /** Each of the four rounds cycles through four of these. */
 const ROTATIONS = Uint8Array.of(7, 12, 17, 22, 5, 9, 14, 20, 4, 11, 16, 23, 6, 10, 15, 21)
 
+/** Where in the block each step finds its word. */
+const OFFSETS = Uint8Array.from({ length: 64 }, (_, step) => {
+  const index = [step, 5 * step + 1, 3 * step + 5, 7 * step][step >> 4] as number
+  return 4 * (index & 15)
+})
+
 export class PortableMd5 implements Md5 {
   readonly #state = new DataView(new ArrayBuffer(16))
   readonly #block = new Uint8Array(BLOCK_BYTES)
@@ -33,13 +39,20 @@ export class PortableMd5 implements Md5 {
   }
 
   update(bytes: Uint8Array): void {
+    const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
     for (let at = 0; at < bytes.length;) {
       const filled = this.#length % BLOCK_BYTES
+      if (filled === 0 && at + BLOCK_BYTES <= bytes.length) {
+        this.#compress(words, at)
+        at += BLOCK_BYTES
+        this.#length += BLOCK_BYTES
+        continue
+      }
       const part = bytes.subarray(at, at + BLOCK_BYTES - filled)
       this.#block.set(part, filled)
       at += part.length
       this.#length += part.length
-      if (filled + part.length === BLOCK_BYTES) this.#compress()
+      if (filled + part.length === BLOCK_BYTES) this.#compress(this.#words, 0)
     }
   }
 
@@ -52,18 +65,23 @@ export class PortableMd5 implements Md5 {
     return new Uint8Array(this.#state.buffer).toHex()
   }
 
-  #compress(): void {
+  #compress(words: DataView, at: number): void {
     let a = this.#state.getInt32(0, true)
     let b = this.#state.getInt32(4, true)
     let c = this.#state.getInt32(8, true)
     let d = this.#state.getInt32(12, true)
     for (let step = 0; step < 64; step++) {
       const round = step >> 4
-      let sum = a + (SINES[step] as number)
-      if (round === 0) sum += ((b & c) | (~b & d)) + this.#word(step)
-      else if (round === 1) sum += ((d & b) | (~d & c)) + this.#word(5 * step + 1)
-      else if (round === 2) sum += (b ^ c ^ d) + this.#word(3 * step + 5)
-      else sum += (c ^ (b | ~d)) + this.#word(7 * step)
+      const mixed =
+        round === 0
+          ? (b & c) | (~b & d)
+          : round === 1
+            ? (d & b) | (~d & c)
+            : round === 2
+              ? b ^ c ^ d
+              : c ^ (b | ~d)
+      const word = words.getInt32(at + (OFFSETS[step] as number), true)
+      const sum = (((a + mixed) | 0) + (((SINES[step] as number) + word) | 0)) | 0
       const bits = ROTATIONS[4 * round + (step & 3)] as number
       a = d
       d = c
@@ -73,12 +91,11 @@ export class PortableMd5 implements Md5 {
     this.#add(a, b, c, d)
   }
 
-  #word(index: number): number {
-    return this.#words.getInt32(4 * (index & 15), true)
-  }
-
-  #add(...words: number[]): void {
-    for (let at = 0; at < 4; at++)
-      this.#state.setInt32(4 * at, this.#state.getInt32(4 * at, true) + (words[at] as number), true)
+  #add(a: number, b: number, c: number, d: number): void {
+    const state = this.#state
+    state.setInt32(0, state.getInt32(0, true) + a, true)
+    state.setInt32(4, state.getInt32(4, true) + b, true)
+    state.setInt32(8, state.getInt32(8, true) + c, true)
+    state.setInt32(12, state.getInt32(12, true) + d, true)
   }
 }

@@ -194,7 +194,7 @@ export class FileSession {
       }
       case 'create': {
         const { bucket, key, mediaType, keepsExisting, etag } = request
-        await store.read(caller, 'write', request, () => {})
+        await store.requireWritable(caller, request)
         const condition = {
           ...(keepsExisting && { noneMatch: ['*'] }),
           ...(etag !== undefined && { match: [etag] }),

@@ -168,9 +168,7 @@ export class BinaryFrames {
       if (this.#missingBytes > 0) return
       body = Buffer.concat(this.#pieces.splice(0))
     }
-    for (let at = 0; mask !== 0 && at < body.length; at++) {
-      body[at] = (body[at] as number) ^ (mask >>> (8 * (at & 3)))
-    }
+    if (mask !== 0) unmask(body, mask)
     if (isBinary) this.#webSocket.emit('message', body, true)
     else if (this.#first === FIRST.pong) this.#webSocket.emit('pong', body)
     else this.#webSocket.pong(body)
@@ -190,6 +188,14 @@ export class BinaryFrames {
     const socket = this.#socket.off('data', this.#read)
     if (socket.readableLength > 0) this.#read(socket.read(socket.readableLength))
   }
+}
+
+function unmask(body: Buffer, mask: number): void {
+  const words = new DataView(body.buffer, body.byteOffset, body.length)
+  let at = 0
+  for (; at + MASK_BYTES <= body.length; at += MASK_BYTES)
+    words.setInt32(at, words.getInt32(at, true) ^ mask, true)
+  for (; at < body.length; at++) body[at] = (body[at] as number) ^ (mask >>> (8 * (at & 3)))
 }
 
 /**

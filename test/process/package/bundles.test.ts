@@ -1,6 +1,6 @@
 /** The bundles that the executable loads. */
 import { spawnSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,7 +13,7 @@ test.after(cleanUp)
 // With one other character, V8 keeps the whole source in two bytes for each, and every command and
 // node takes 4 MB more. esbuild escapes strings, but not regular expressions and comments.
 test('they hold only ASCII', () => {
-  for (const name of ['cli.cjs', 'cli-short.cjs', 'cli-host.cjs']) {
+  for (const name of readdirSync(join(ROOT, 'dist/node')).filter((one) => one.endsWith('.cjs'))) {
     assert.equal(
       textOf(name).match(/^.*\P{ASCII}.*$/gmu),
       null,
@@ -37,6 +37,11 @@ test('a host loads less than half of the code', () => {
   assert.match(stderr, '--idle takes a duration')
   assert.equal(stdout.match(/cli[\w-]*\.cjs/g), ['cli-host.cjs'])
   assert.ok(textOf('cli-host.cjs').length < textOf('cli.cjs').length / 2)
+})
+
+test('no small bundle has the code that restores a data directory without needing it', () => {
+  for (const name of ['short', 'files', 'host', 'run'])
+    assert.not.match(textOf(`cli-${name}.cjs`), '"cli/backup/restore.ts"', name)
 })
 
 test.run()

@@ -56,7 +56,9 @@ export class Volume {
   readonly #room: Room
   readonly #ending: AbortController
   #failedRestores = 0
-  /** It is false after a copy was resumed, until that is current. So a failure leads to a restore. */
+  /**
+   * It is false after a copy was resumed, until that is current. So a failure leads to a restore.
+   */
   #mayResume = true
   #abstainsUntilMs = 0
   #generation = 0

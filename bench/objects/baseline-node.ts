@@ -1,6 +1,7 @@
 /**
  * The least that a Node program must do to store three encrypted, checked and synced copies of an
- * upload: `baseline-node.ts FOLDER PORT LINK_PORT first|other`. It has no catalog, signatures or recovery.
+ * upload: `baseline-node.ts FOLDER PORT LINK_PORT first|other`. It has no catalog, signatures or
+ * recovery.
  *
  * The first node serves the last object, and the others connect to it. Each chunk
  * is one write to a TLS connection of its own, and arrives in a buffer that is used again.

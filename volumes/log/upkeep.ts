@@ -17,7 +17,9 @@ export interface LogLimits {
   readonly inlineBytes: number
   /** The log may always have this size. */
   readonly logBytes: number
-  /** It may have this multiple of the manifest's size too, so manifests are a small share of all. */
+  /**
+   * It may have this multiple of the manifest's size too, so manifests are a small share of all.
+   */
   readonly manifestWeight: number
   /** How often the primary looks for lost parts. */
   readonly inspectionMs: number

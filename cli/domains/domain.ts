@@ -87,17 +87,17 @@ export const add: Run = async (invocation) => {
         )
       const before = noteValue(text, isDomain)
       const target = await targetOf(invocation, access, name, before, login !== null)
-      if (login !== null) {
-        isMoved ||= (['kind', 'to', 'port'] as const).some(
-          (part) => before?.[part] !== target[part],
-        )
-        if (isMoved || switchFlag(invocation, 'private')) await requireClosed(access, target)
-        // The login comes first, so that the domain is never served without it. What was exempt at
-        // another app may be secret at this one.
-        await setLogin({ ...login, ...(isMoved && { exempt: [] }) })
+      isMoved ||= (['kind', 'to', 'port'] as const).some((part) => before?.[part] !== target[part])
+      if (login !== null && (isMoved || switchFlag(invocation, 'private')))
+        await requireClosed(access, target)
+      // The login follows all checks, and precedes the domain, which so is never served without it.
+      // What was exempt at another app may be secret at this one.
+      const afterLogin = async (domain: object): Promise<string> => {
+        if (login !== null) await setLogin({ ...login, ...(isMoved && { exempt: [] }) })
+        return JSON.stringify(domain)
       }
       wasAutomatic = before?.acme !== undefined
-      if (source.certificate) return JSON.stringify({ ...target, ...source })
+      if (source.certificate) return afterLogin({ ...target, ...source })
       const acme =
         source.acme ??
         before?.acme ??
@@ -115,7 +115,7 @@ export const add: Run = async (invocation) => {
       if (acme !== before?.acme) newCaUrl = acme
       const kept =
         acme === before?.acme ? before : { certificate: before?.certificate, email: before?.email }
-      return JSON.stringify({
+      return afterLogin({
         ...kept,
         port: undefined,
         ...target,

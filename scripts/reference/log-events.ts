@@ -52,6 +52,7 @@ export const LOG_EVENTS: Readonly<Record<string, string>> = {
   'login.signed-in': 'A user has signed in to a private domain.',
   'login.refused':
     'A name or password was wrong at a private domain. `user` is absent if none has that name.',
+  'login.failed': 'The cluster could not complete a sign-in or a sign-out. `error` says why.',
   'login.link-made': 'An administrator has made a link that signs a user in.',
   'domain.ordering': 'The leader is requesting a certificate for a domain from the CA.',
   'domain.certified': 'A domain has a new certificate.',

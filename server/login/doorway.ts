@@ -231,9 +231,10 @@ function orCut({ socket }: IncomingMessage, serve: () => void): void {
   }
 }
 
-/** The next hop refuses a second `Host`. */
-function isMisdirected({ headers }: IncomingMessage, { host }: Connection): boolean {
-  return hostNameOf(headers.host) !== host
+/** With a second `Host`, the app might read another one than the login. */
+function isMisdirected({ headersDistinct }: IncomingMessage, { host }: Connection): boolean {
+  const [given, second] = headersDistinct.host ?? []
+  return second !== undefined || hostNameOf(given) !== host
 }
 
 function refusalOf(

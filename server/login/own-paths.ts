@@ -44,6 +44,11 @@ export const UNSURE = messagePage(
   'Try again soon',
   'This machine cannot reach the others, so it cannot check who you are.',
 )
+const FAILED = messagePage(
+  503,
+  'Try again soon',
+  "The cluster could not complete this request. The log of this machine's node says why.",
+)
 export const CROSS_ORIGIN = messagePage(
   403,
   'Refused',
@@ -63,7 +68,10 @@ export class OwnPaths {
     place: Place,
     credential: Credential | null,
   ): Promise<void> {
-    const answer = await this.#answer(incoming, place, credential).catch(() => UNSURE)
+    const answer = await this.#answer(incoming, place, credential).catch(({ message }) => {
+      this.#parts.log('warn', 'login.failed', { domain: place.host, error: message })
+      return FAILED
+    })
     if ('status' in answer) send(outgoing, answer)
     else outgoing.writeHead(303, { ...OWN_HEADERS, ...answer }).end()
   }

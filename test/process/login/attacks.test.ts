@@ -225,7 +225,7 @@ test('the exempt paths of another app open nothing here, if the move to it fails
   const move = `domain add ${APP} --app other --exempt /api/ --challenge dns --acme https://127.0.0.1:1/`
   assert.match((await lab.first.attempt(move.split(' '))).stderr, '--dns-hook')
   assert.is(await lab.status('/api/'), 401)
-  await lab.raft(`domain add ${APP} --exempt /hook`)
+  assert.is(await lab.status('/hook'), 200)
 })
 
 test('a session opens no other app', async () => {

@@ -12,7 +12,8 @@ export async function moveVolume(store: VolumeStore, wanted?: string): Promise<s
   await existing(store)
   const primary = await store.primary(client.closed)
   const replicas = [...(await store.runners())].filter(
-    ([id, { unfit }]) => id !== primary?.runner && unfit === undefined,
+    ([id, { unfit, lackBytes }]) =>
+      id !== primary?.runner && unfit === undefined && lackBytes === undefined,
   )
   const [[id, replica] = []] = replicas
     .filter(([, { machine }]) => machine === (wanted ?? machine))

@@ -43,11 +43,13 @@ export class Room {
     return Math.ceil(diskBytes + (primary === null ? 0 : reserveBytes) - freeBytes)
   }
 
+  /** It counts a file's whole size, because a disk may compress it or leave its holes out. */
   copyBytes(): number {
     const { folder } = this.#contents
-    return fs
-      .readdirSync(folder)
-      .reduce((sum, name) => sum + fs.statSync(`${folder}/${name}`).blocks * SECTOR_BYTES, 0)
+    return fs.readdirSync(folder).reduce((sum, name) => {
+      const { blocks, size } = fs.statSync(`${folder}/${name}`)
+      return sum + Math.max(size, blocks * SECTOR_BYTES)
+    }, 0)
   }
 
   /** Returns the id of the `run` on another machine that is the primary, or null. */

@@ -144,11 +144,11 @@ export class Volume {
     }
     requireSettings(store.name, base, settings)
     await this.#join(base)
-    if (await this.#waitsForRoom()) return null
     let copy: LocalCopy
     try {
       const resumed = this.#mayResume ? await this.#restorer.resume(base, stop) : null
-      this.#mayResume = resumed === null
+      if (resumed !== null) this.#mayResume = false
+      if (resumed === null && (await this.#waitsForRoom())) return null
       copy = resumed ?? (await this.#restorer.restore(base, stop))
     } catch (error) {
       // Beside a primary, this copy is not the last whole one.

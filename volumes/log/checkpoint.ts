@@ -38,14 +38,16 @@ type Content = readonly [sums: readonly [number, number][], dirty: SavedDirty | 
 
 export function encodeCheckpoint(copy: LocalCopy, origin: Origin): Promise<Buffer> {
   const { rows, files } = capture(copy.tree)
+  // The number of a batch that was never stored will be given to other changes.
+  const mark = copy.reach <= copy.sequence ? copy.mark : null
   for (const [id, attributes] of files)
-    rows.push(JSON.stringify([attributes, [copy.contents.sumsOf(id), copy.dirty.save(id)]]))
+    rows.push(JSON.stringify([attributes, [copy.contents.sumsOf(id), mark && copy.dirty.save(id)]]))
   const header: Header & Position = {
     ...origin,
     nextId: copy.tree.nextId,
     packs: [],
     sequence: copy.sequence,
-    mark: copy.reach <= copy.sequence ? copy.mark : null,
+    mark,
   }
   return encodeManifest(header, rows)
 }

@@ -82,22 +82,31 @@ export class Replay {
     this.#decoder.close()
   }
 
-  /** Decodes the earlier batches of the stream that this one continues. */
+  /**
+   * Decodes the earlier batches of the stream that this one continues. With one of them missing,
+   * Brotli would yield wrong bytes and no error.
+   */
   async #readStreamUpTo(sequence: number, read: Read): Promise<void> {
-    const earlier: Batch[][] = []
     const log = await this.#log()
-    const last = log.findIndex((one) => one.sequence >= sequence)
-    for (const entry of log.slice(0, last + 1).toReversed()) {
-      if ('file' in entry && entry.isAlone) continue
-      const batches = [...(await batchesOf(entry, read))].filter(
-        (one) => one.sequence < sequence && !isAlone(one),
-      )
-      const start = batches.findLastIndex((one) => !this.#decoder.lacksStreamOf(one))
-      earlier.push(batches.slice(Math.max(0, start)))
-      if (start < 0) continue
-      for (const batch of earlier.toReversed().flat()) await this.#decoder.decode(batch)
-      return
+    const earlier: Batch[] = []
+    let wanted = sequence - 1
+    for (let at = log.findIndex((one) => one.sequence >= wanted); at >= 0; at--) {
+      const entry = log[at] as LogEntry
+      if ('file' in entry && entry.isAlone) {
+        if (entry.sequence === wanted) wanted--
+        continue
+      }
+      for (const batch of [...(await batchesOf(entry, read))].toReversed()) {
+        if (batch.sequence > wanted) continue
+        if (batch.sequence < wanted) throw new Outdated(`the log lacks batch ${wanted}`)
+        wanted--
+        if (isAlone(batch)) continue
+        earlier.push(batch)
+        if (this.#decoder.lacksStreamOf(batch)) continue
+        for (const one of earlier.toReversed()) await this.#decoder.decode(one)
+        return
+      }
     }
-    throw new Outdated(`the log lacks the batches before ${sequence}`)
+    throw new Outdated(`the log lacks batch ${wanted}`)
   }
 }

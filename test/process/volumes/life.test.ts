@@ -120,8 +120,8 @@ asRoot('a replica with a full disk is a finding, and gets no move', async () => 
   fs.mkdirSync(second.folder)
   const mount = `mount -t tmpfs -o size=1m none ${second.folder} && exec "$@"`
   second.start(undefined, ['unshare', '--mount', 'sh', '-c', mount, 'sh'])
-  await hasFindings(first, 'volume-replica-behind')
-  await refused(first, 'volumes move notes', 'needs a current replica')
+  await hasFindings(first, 'volume-no-room')
+  await refused(first, 'volumes move notes', 'needs a replica, but notes has none')
 })
 
 mounted('an undo goes back on every machine, and can be undone', async () => {

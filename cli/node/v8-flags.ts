@@ -46,9 +46,6 @@ export function tuneV8ForServer(): V8Flags | null {
 export function tuneV8(): void {
   const flags = tuneV8ForServer()
   if (flags === null) return
-  // The first time that any buffer shrinks, V8 discards all optimised code that uses typed arrays.
-  // Trigger that now, or it would happen under load, after a snapshot.
-  new ArrayBuffer(1, { maxByteLength: 1 }).resize(0)
   let collect: Collect | undefined
   const deadBuffers = new DeadBuffers({
     bufferBytes: () => getHeapStatistics().external_memory,

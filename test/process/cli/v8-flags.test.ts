@@ -56,17 +56,6 @@ test('this version of V8 knows every flag', () => {
   assert.equal({ status, stdout, stderr }, { status: 0, stdout: '', stderr: '' })
 })
 
-test('a buffer that shrinks later invalidates no optimised code', () => {
-  const { status, stdout } = run(`
-    import { setFlagsFromString } from 'node:v8'
-    tuneV8()
-    setFlagsFromString('--trace-protector-invalidation')
-    new ArrayBuffer(8, { maxByteLength: 8 }).resize(0)
-  `)
-  assert.is(status, 0)
-  assert.not.match(stdout, 'ArrayBufferDetaching')
-})
-
 test('objects that survive make a node stop the growth of the young generation', () => {
   const { flags } = keepSurvivors()
   assert.ok(flags.includes('--semi-space-growth-factor=1'), `${flags}`)

@@ -100,20 +100,21 @@ class FlushedStream {
   }
 }
 
-/** Returns the compressed bytes if they need a file of their own, and hardly shrink. */
-function ifNoise(changes: Buffer): Buffer | null {
-  if (changes.length <= INLINE_BYTES_MAX) return null
+/** Returns the compressed bytes if the files' contents among them are large, and hardly shrink. */
+function ifNoise(changes: Buffer, dataBytes: number): Buffer | null {
+  if (dataBytes <= INLINE_BYTES_MAX) return null
   const payload = zlib.brotliCompressSync(changes, ALONE)
-  return payload.length > INCOMPRESSIBLE_SHARE * changes.length ? payload : null
+  return payload.length > INCOMPRESSIBLE_SHARE * dataBytes ? payload : null
 }
 
 export class BatchEncoder {
   #stream: FlushedStream | null = null
 
   /** Call it in the order of the numbers. It need not wait for the last call's result. */
-  async encode(sequence: number, changes: Buffer): Promise<Buffer> {
+  async encode(sequence: number, changes: Buffer, dataBytes = changes.length): Promise<Buffer> {
     const head = Buffer.alloc(HEAD_BYTES)
-    let payload = changes.length > STREAMED_BYTES_MAX ? await compress(changes) : ifNoise(changes)
+    let payload =
+      changes.length > STREAMED_BYTES_MAX ? await compress(changes) : ifNoise(changes, dataBytes)
     if (payload === null) {
       head.writeUInt8(this.#stream === null ? KINDS.beginsStream : KINDS.continuesStream, 6)
       const options = { ...STREAM, flush: BROTLI_OPERATION_FLUSH }

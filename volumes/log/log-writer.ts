@@ -109,18 +109,18 @@ export class LogWriter {
     this.#timer = undefined
     if (this.#records.bytes === 0 || this.#term.ended.aborted) return
     const changes = this.#records.joined()
-    const rawBytes = changes.length
+    const { bytes: rawBytes, dataBytes } = this.#records
     this.#records = new Records()
     // Batches are compressed and uploaded at the same time, but committed one after the other.
-    const prepared = this.#prepare(++this.#sequence, changes)
+    const prepared = this.#prepare(++this.#sequence, changes, dataBytes)
     this.#lastBatch = Promise.all([prepared, this.#lastBatch]).then(([entry]) =>
       this.#commit(entry, rawBytes),
     )
     this.#lastBatch.catch(() => this.#term.lease.release())
   }
 
-  async #prepare(sequence: number, changes: Buffer): Promise<LogEntry> {
-    const batches = await this.#encoder.encode(sequence, changes)
+  async #prepare(sequence: number, changes: Buffer, dataBytes: number): Promise<LogEntry> {
+    const batches = await this.#encoder.encode(sequence, changes, dataBytes)
     if (batches.length <= INLINE_BYTES_MAX) return { sequence, batches }
     const file = await this.#term.upload('log', batches)
     const sizes = { bytes: batches.length, rawBytes: changes.length }

@@ -3,6 +3,8 @@ import { type Change, encodeHead } from '../copy/changes.ts'
 
 export class Records {
   bytes = 0
+  /** How many of these bytes are the contents of files. */
+  dataBytes = 0
   readonly #parts: Buffer[] = []
   /** The last record, and the index of its head among the parts. */
   #last: { readonly edit: Change['edit']; readonly index: number; byteCount: number } | null = null
@@ -17,6 +19,7 @@ export class Records {
     }
     this.#parts.push(Buffer.from(bytes))
     this.bytes += bytes.length
+    this.dataBytes += bytes.length
     return this.bytes - bytes.length
   }
 

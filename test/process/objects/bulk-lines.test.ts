@@ -1,26 +1,28 @@
 // timeout: 240 s
 // long
 /** Large uploads between real nodes, of which one cannot take a bulk line. */
+import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { agreed, cleanUp, eventually } from '../../support/process/harness.ts'
+import { agreed, cleanUp, eventually, type NodeProcess } from '../../support/process/harness.ts'
 import { chunkFilesOf, raw, startS3Cluster, startS3Node } from '../../support/process/s3-cluster.ts'
 import { haveRelease, LAST_RELEASE, releaseCli } from '../../support/release.ts'
 
 const CHUNKS = 8
-const ESTABLISHED = '01'
 
 test.after.each(cleanUp)
 
-function connectionsTo(ports: readonly number[]): number {
-  const rows = readFileSync('/proc/net/tcp', 'latin1').split('\n')
-  return rows
+/** Counts the connections that these nodes have dialled to each other. */
+async function connectionsAmong(nodes: readonly NodeProcess[]): Promise<number> {
+  const ports = await Promise.all(nodes.map(async (one) => Number(new URL(await one.url()).port)))
+  const own = `${spawnSync('ls', ['-l', ...nodes.map(({ pid }) => `/proc/${pid}/fd/`)]).stdout}`
+  return readFileSync('/proc/net/tcp', 'latin1')
+    .split('\n')
     .map((row) => row.trim().split(/\s+/))
-    .filter(([, , far = '', state]) => {
-      return state === ESTABLISHED && ports.includes(Number.parseInt(far.slice(-4), 16))
-    }).length
+    .filter(([, , far = '']) => ports.includes(Number.parseInt(far.slice(-4), 16)))
+    .filter((fields) => own.includes(`socket:[${fields[9]}]`)).length
 }
 
 for (const other of ['bun', LAST_RELEASE] as const)
@@ -33,11 +35,8 @@ for (const other of ['bun', LAST_RELEASE] as const)
       const usual = [await startS3Node(same), await startS3Node(same)]
       await agreed([...nodes, ...usual])
       const endpoint = String((await usual[0]?.running.waitForEvent('s3.listening'))?.url)
-      const ports = await Promise.all(
-        usual.map(async (one) => Number(new URL(await one.url()).port)),
-      )
       await raw(endpoint, credentials, { method: 'PUT', path: '/films' })
-      const before = connectionsTo(ports)
+      await eventually('one link', async () => (await connectionsAmong(usual)) === 1)
       let count = 0
       const upload = async (): Promise<void> => {
         const request = { path: `/films/${count++}`, body: randomBytes(CHUNKS * 2 * 1024 * 1024) }
@@ -46,10 +45,14 @@ for (const other of ['bun', LAST_RELEASE] as const)
           (await raw(endpoint, credentials, { path: request.path })).body.equals(request.body),
         )
       }
-      await eventually('a line', () => upload().then(() => connectionsTo(ports) > before), 60_000)
+      await eventually(
+        'a line',
+        () => upload().then(async () => (await connectionsAmong(usual)) > 1),
+        60_000,
+      )
       await upload()
       const contentsOf = (at: number): Buffer[] =>
-        chunkFilesOf([...nodes, ...usual][at] as (typeof nodes)[number])
+        chunkFilesOf([...nodes, ...usual][at] as NodeProcess)
           .sort()
           .map((path) => readFileSync(path))
       await eventually('all copies', () =>

@@ -23,13 +23,13 @@ mounted('new bytes cross the line once, and a clean stop needs no fetch', async 
   await primary.join()
   await replica.join()
   const written = await primary.during(async () => {
-    await first.sh('dd if=/dev/urandom of=large bs=4k count=10240')
-    await first.python(rewriting('large', 4))
+    await first.sh('dd if=/dev/urandom of=large bs=4k count=20480')
+    await first.python(rewriting('large', 3))
   })
   assert.ok((await baseOf(first)).sequence > 20, 'the rewritten pages have caused a base')
   assert.ok(
-    written.sent < 40 + 3 * 4,
-    `40 MiB were written and 4 rewritten, and ${written.sent} sent`,
+    written.sent < 80 + 3 * 3,
+    `80 MiB were written and 3 rewritten, and ${written.sent} sent`,
   )
 
   // The replica misses batches that continue a stream.
@@ -50,7 +50,8 @@ mounted('new bytes cross the line once, and a clean stop needs no fetch', async 
   await second.run.stop()
   await first.says('is the primary')
   const { sequence } = await baseOf(first)
-  await first.python(rewriting('newer', 6))
+  await first.python(rewriting('newer', 1))
+  await first.sh('head -c 20M /dev/urandom > passing; rm passing')
   await eventually('a new base', async () => (await baseOf(first)).sequence > sequence, 30_000)
   const last = await first.ask('/tree')
   await first.run.stop()
@@ -70,6 +71,8 @@ asRoot('a replica stands back while the volume does not fit on its disk', async 
   assert.match(await ok(first, 'volumes'), 'no replica')
   assert.not.match(second.run.stderr, 'ENOSPC')
   await first.sh('rm large; echo kept > small')
+  const isBack = () => /lacks space[\s\S]*is a replica/.test(second.run.stderr)
+  await eventually(() => second.run.tail(), isBack, 60_000)
   await hasFindings(first, '')
   await first.run.stop()
   await second.says('is the primary')

@@ -225,6 +225,7 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'node/gateway/etcd/http2/huffman.ts#decodeHuffman': 'damaged frames: etcd/http2.test.ts',
   'node/gateway/etcd/http2/session.ts': 'damaged frames: etcd/http2.test.ts',
   'volumes/log/batches.ts#BatchDecoder': 'is asynchronous: fuzz/volume-files.test.ts',
+  'volumes/log/batches.ts#isAlone': 'compares the kind of a decoded batch',
   'volumes/log/log-reader.ts#LogReader': 'reads what a primary stored; any error ends the replay',
   'backup/undo/wanted.ts#isWhole': 'compares a word',
   'cli/run/installed.ts#isMissing': 'asks the shell for a command',

@@ -41,7 +41,13 @@ inLab('each kind of write at a follower takes one round trip', async () => {
   // Two calls make a second request. The app follows its write with a query, and the node renews
   // the lock's lease before it answers, because on this line the lease is older than 100 ms by
   // then.
-  assert.equal(trips, { put: 1, 'PUT of 4 KiB': 1, 'files.put of 4 KiB': 1, 'a free lock': 2, 'a D1 write': 2 })
+  assert.equal(trips, {
+    put: 1,
+    'PUT of 4 KiB': 1,
+    'files.put of 4 KiB': 1,
+    'a free lock': 2,
+    'a D1 write': 2,
+  })
 })
 
 /** Writes at each node in turn, and reads at all nodes right after each write. */

@@ -87,8 +87,8 @@ export const OBJECT_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects: a post is answered before its chunk is written',
     file: 'node/transport/member-posts.ts',
-    find: '.then(this.handler)',
-    replace: '.then((bytes) => void this.handler(bytes).catch(() => {}))',
+    find: '=> this.handler(pieces, line.peer)',
+    replace: '=> void this.handler(pieces, line.peer).catch(() => {})',
     breaks,
     objectTroubles: ['slow disk', 'power cut'],
     seed: 1,

@@ -2,6 +2,7 @@
  * This build writes and reads the same rows, volumes and frames as 0.7.0 did (test/fixtures/v7).
  * test/process/data/format-7.test.ts serves that directory from a real node.
  */
+
 import { hash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,6 +30,7 @@ import { decodeChanges, encodeHead } from '../../../../volumes/copy/changes.ts'
 import type { LocalCopy } from '../../../../volumes/copy/local-copy.ts'
 import { type Inode, isFile, ROOT_ID } from '../../../../volumes/copy/tree.ts'
 import { VolumeFolder } from '../../../../volumes/folder.ts'
+import { writeBase } from '../../../../volumes/log/base-writer.ts'
 import {
   BatchDecoder,
   BatchEncoder,
@@ -38,7 +40,8 @@ import {
 import { attributesOf, decodeManifest } from '../../../../volumes/log/manifest.ts'
 import { restore } from '../../../../volumes/log/restore.ts'
 import { rebuild } from '../../../../volumes/plain-folder.ts'
-import { decodeEntry, encodeEntry, requireFormat } from '../../../../volumes/store.ts'
+import { decodeEntry, encodeEntry, requireFormat, VolumeStore } from '../../../../volumes/store.ts'
+import type { Term } from '../../../../volumes/term.ts'
 import { DOMAIN, DOMAIN_PORT, FRAMES, ROUTES, VOLUME } from '../../../fixtures/v7/contents.ts'
 import type { Listing } from '../../../fixtures/v7/listing.ts'
 import { filesIn } from '../../../support/backup-lab.ts'
@@ -144,6 +147,29 @@ test('each entry, batch and change of the log is written as it was', async () =>
     [...seen].sort().join(),
     'create,in a file,in a key,kind 0,kind 1,kind 2,link,remove,rename,set,write',
   )
+})
+
+test('the next base has format 2, uses the packs again, and gives the same files', async () => {
+  const image = imageOf()
+  const copy = await rebuild(image, temporaryDirectory(), signal)
+  const uploaded = new Map<string, Buffer>()
+  const term = {
+    store: new VolumeStore(null as never, VOLUME),
+    ended: signal,
+    unnamed: new Set(),
+    commit: async () => {},
+    upload: async (kind: string, bytes: Buffer) =>
+      [...uploaded.set(`${kind}/new-${uploaded.size}`, bytes).keys()].at(-1),
+  } as unknown as Term
+  const manifest = await decodeManifest(await files.read(image.base.file))
+  const log = { cut: () => copy.sequence, stored: async () => {} }
+  const earlier = { manifest, format: 1, entries: () => image.log, lost: new Set<string>() }
+  const { base, files: needed } = await writeBase({ term, copy, log }, image.base, earlier)
+  assert.equal([image.base.format, base.format], [1, 2])
+  assert.ok(needed.some((file) => !uploaded.has(file)))
+  const read = async (file: string) => uploaded.get(file) ?? files.read(file)
+  const next = { files: { ...files, read }, base, log: [] }
+  assert.equal(listingOf(await rebuild(next, temporaryDirectory(), signal)), listingOf(copy))
 })
 
 test("the base's attributes are written as they were", async () => {

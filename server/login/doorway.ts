@@ -7,6 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Duplex, duplexPair } from 'node:stream'
 import { listenOnLoopback } from '../../base/streams.ts'
+import { without } from '../../hosting/http/caller.ts'
 import { type Extras, Forwarder } from '../../hosting/http/forward.ts'
 import { HttpServer, refuseOn } from '../../hosting/http/http-server.ts'
 import { MIRRORED, refuse } from '../../hosting/http/pass-back.ts'
@@ -232,9 +233,9 @@ function orCut({ socket }: IncomingMessage, serve: () => void): void {
 }
 
 /** With a second `Host`, the app might read another one than the login. */
-function isMisdirected({ headersDistinct }: IncomingMessage, { host }: Connection): boolean {
-  const [given, second] = headersDistinct.host ?? []
-  return second !== undefined || hostNameOf(given) !== host
+function isMisdirected({ headers, rawHeaders }: IncomingMessage, { host }: Connection): boolean {
+  const count = (rawHeaders.length - without(rawHeaders, ['host']).length) / 2
+  return count > 1 || hostNameOf(headers.host) !== host
 }
 
 function refusalOf(

@@ -193,6 +193,11 @@ test('an exempt path cannot name another one in a header', async () => {
     assert.is(await lab.status('/hook', { headers: { [name]: '/admin' } }), 401)
 })
 
+test('a second Host reaches no app', async () => {
+  const hosts = `host: ${APP}\r\nhost: ${OTHER}\r\n`
+  assert.match(await lab.raw(`GET /hook HTTP/1.1\r\n${hosts}connection: close\r\n\r\n`), / 421 /)
+})
+
 test('no request rides behind an exempt one', async () => {
   const hidden = `GET /admin HTTP/1.1\r\nhost: ${APP}\r\nconnection: close\r\n\r\n`
   const first = (more: string) => `POST /hook HTTP/1.1\r\nhost: ${APP}\r\n${more}\r\n`

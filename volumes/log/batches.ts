@@ -18,8 +18,8 @@ const STREAMED_BYTES_MAX = 512 * 1024
 const INCOMPRESSIBLE_SHARE = 0.9
 /** A writer ends a batch at 2 MiB, after a change of at most 1 MiB (log-writer.ts). */
 const RAW_BYTES_MAX = 16 * 1024 * 1024
-/** A manifest of this size lists more spans than a primary can hold in memory. */
-const FILE_BYTES_MAX = 2 ** 32
+/** A manifest is made from one string, which cannot yield more than this. */
+const FILE_BYTES_MAX = 2 ** 30
 const STREAM = { params: { [BROTLI_PARAM_QUALITY]: 4, [BROTLI_PARAM_LGWIN]: 22 } }
 const ALONE = { params: { [BROTLI_PARAM_QUALITY]: 1 }, chunkSize: 256 * 1024 }
 

@@ -117,13 +117,7 @@ export function hashOf(bytes: Uint8Array): string {
 
 /** `rows` are in JSON already, which takes less memory than the values. */
 export function encodeManifest(header: Header, rows: readonly string[]): Promise<Buffer> {
-  const lines = [JSON.stringify(header), ...rows]
-  const text = Buffer.alloc(
-    lines.reduce((sum, line) => sum + Buffer.byteLength(line) + 1, 0),
-    '\n',
-  )
-  lines.reduce((at, line) => at + text.write(line, at) + 1, 0)
-  return compress(text)
+  return compress(Buffer.from(`${[JSON.stringify(header), ...rows].join('\n')}\n`))
 }
 
 export async function decodeManifest(file: Uint8Array): Promise<Manifest> {

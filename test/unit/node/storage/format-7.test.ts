@@ -31,12 +31,7 @@ import type { LocalCopy } from '../../../../volumes/copy/local-copy.ts'
 import { type Inode, isFile, ROOT_ID } from '../../../../volumes/copy/tree.ts'
 import { VolumeFolder } from '../../../../volumes/folder.ts'
 import { writeBase } from '../../../../volumes/log/base-writer.ts'
-import {
-  BatchDecoder,
-  BatchEncoder,
-  batchesIn,
-  INLINE_BYTES_MAX,
-} from '../../../../volumes/log/batches.ts'
+import { BatchDecoder, BatchEncoder, batchesIn } from '../../../../volumes/log/batches.ts'
 import { attributesOf, decodeManifest } from '../../../../volumes/log/manifest.ts'
 import { restore } from '../../../../volumes/log/restore.ts'
 import { rebuild } from '../../../../volumes/plain-folder.ts'
@@ -135,10 +130,8 @@ test('each entry, batch and change of the log is written as it was', async () =>
       )
       // The compressed bytes may differ between versions of Brotli.
       if (batch.kind === 1) encoder.reset()
-      const [written] = batchesIn(await encoder.encode(batch.sequence, records))
-      // Bytes that do not shrink are compressed alone, which that release can read too.
-      const kind = batch.payload.length > INLINE_BYTES_MAX ? written?.kind : batch.kind
-      assert.equal({ ...written, payload: null }, { ...batch, kind, payload: null })
+      const [written] = batchesIn(await encoder.encode(batch.sequence, records, 0))
+      assert.equal({ ...written, payload: null }, { ...batch, payload: null })
     }
   }
   decoder.close()

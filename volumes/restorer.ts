@@ -40,7 +40,6 @@ export class Restorer {
     contents.reset()
     const copy = await checkpoint?.open(contents, signal).catch(() => signal.throwIfAborted())
     if (!copy) return null
-    this.#folder.checkpoint = null
     const files = new Map([...copy.tree.inodes].filter(([, one]) => isFile(one) && one.size > 0))
     // The files of `--local` are not in the checkpoint, and a successor may use their numbers.
     contents.removeAllBut((id) => files.has(id))
@@ -49,6 +48,8 @@ export class Restorer {
       contents.adopt(inode, true)
       if (turns.isDue) await turns.next()
     }
+    // Up to here a stop leaves the checkpoint true, and a repair may need it.
+    this.#folder.checkpoint = null
     return copy
   }
 

@@ -1,4 +1,5 @@
 /** What a copy may take from its checkpoint, and from a log that has lost a key. */
+
 import { constants } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,7 +10,8 @@ import { FileSystem } from '../../../volumes/fuse/file-system.ts'
 import { BatchEncoder } from '../../../volumes/log/batches.ts'
 import { Checkpoint, encodeCheckpoint } from '../../../volumes/log/checkpoint.ts'
 import { Records } from '../../../volumes/log/records.ts'
-import { Replay } from '../../../volumes/log/replay.ts'
+import { markOf, Replay } from '../../../volumes/log/replay.ts'
+import { Restorer } from '../../../volumes/restorer.ts'
 import type { LogEntry } from '../../../volumes/store.ts'
 import { seededBytes } from '../../support/seeded-bytes.ts'
 import { temporaryDirectory } from '../../support/storage/storage.ts'
@@ -69,6 +71,24 @@ test('a copy with changes beyond the log keeps no places in batches that were ne
     const opened = await checkpoint.open(new Contents(copy.contents.folder), signal)
     assert.is(opened.dirty.spansOf(id, 0).length, spans)
   }
+})
+
+test('a stop during the start leaves the checkpoint', async () => {
+  const { copy, log } = await pageLog(3)
+  Object.assign(copy, { sequence: 3, mark: markOf(log[2] as LogEntry) })
+  const stop = new AbortController()
+  const contents = new Contents(copy.contents.folder)
+  contents.adopt = () => {
+    stop.abort()
+    for (const endMs = performance.now() + 20; performance.now() < endMs;);
+  }
+  const folder = { contents, checkpoint: await encodeCheckpoint(copy, ORIGIN) }
+  const at = { generation: 0, logPage: async () => ({ entries: log.slice(2) }) }
+  const restorer = new Restorer({ at: () => at } as never, folder as never, 'one', null as never)
+  const outcome = await restorer
+    .resume({ sequence: 0 } as never, stop.signal)
+    .catch(({ name }) => name)
+  assert.equal([outcome, folder.checkpoint !== null], ['AbortError', true])
 })
 
 test.run()

@@ -22,7 +22,7 @@ const RETRY_MS = 60_000
 /** An offer is this text, whether its sender will dial, and the key. */
 const OFFER = Buffer.from('\xff\xff\xff\xffbulk line', 'latin1')
 const KEY_BYTES = 32
-/** Bun and Deno lack keys in place of certificates. */
+/** A line needs TLS with a pre-shared key on an upgraded socket, which is tested only on Node. */
 const IS_NODE = !('Bun' in globalThis || 'Deno' in globalThis)
 
 export interface BulkParts extends PostsParts {

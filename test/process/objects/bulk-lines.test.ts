@@ -25,11 +25,11 @@ async function connectionsAmong(nodes: readonly NodeProcess[]): Promise<number> 
     .filter((fields) => own.includes(`socket:[${fields[9]}]`)).length
 }
 
-for (const other of ['bun', LAST_RELEASE] as const)
-  (other === 'bun' || haveRelease(other) ? test : test.skip)(
+for (const other of ['bun', 'deno', LAST_RELEASE] as const)
+  (other !== LAST_RELEASE || haveRelease(other) ? test : test.skip)(
     `two nodes open a line, and a member on ${other} gets its copies over the link`,
     async () => {
-      const odd = other === 'bun' ? { runtime: other } : { cli: releaseCli(other) }
+      const odd = other === LAST_RELEASE ? { cli: releaseCli(other) } : { runtime: other }
       const { nodes, options, credentials } = await startS3Cluster(1, odd)
       const { runtime: _, cli: __, ...same } = options
       const usual = [await startS3Node(same), await startS3Node(same)]

@@ -28,7 +28,7 @@ async function listen(onUpgrade: (...all: never[]) => unknown): Promise<string> 
 }
 
 /** The first member has dialled the link. */
-async function pair(link: Partial<Link> = {}, delayMs = 0) {
+async function pair(link: Partial<Link> = {}, delayMs = 0, scheme = 'ws') {
   const members = [1, 2].map((memberId) => ({ memberId, nodeKey: `${memberId}`, storageId: 's' }))
   const seen = { linkBytes: 0, sockets: [] as Socket[], sums: new Set<string>(), members }
   const url = await listen((request, socket: Socket) => {
@@ -36,7 +36,12 @@ async function pair(link: Partial<Link> = {}, delayMs = 0) {
     nodes[1]?.connections.take(request, socket, () => {})
   })
   const nodes: BulkPosts[] = members.map((self, at) => {
-    const own = { carrier: 'direct', leastRttMs: 1, url: at === 0 ? url : null, ...link }
+    const own = {
+      carrier: 'direct',
+      leastRttMs: 1,
+      url: at === 0 ? url.replace('ws', scheme) : null,
+      ...link,
+    }
     const links = [{ ...own, hello: members[1 - at] } as unknown as Link]
     const send = (_: unknown, frames: readonly StreamFrame[]) => {
       for (const { body } of frames) seen.linkBytes += body.length
@@ -87,6 +92,12 @@ test('a distant, punched or slow link keeps its posts', async () => {
     for (let count = 0; count < 4; count++) assert.not(await post(0, 200_000))
     assert.is(seen.sockets.length, 0)
   }
+})
+
+test('a link with TLS keeps its posts, whichever end sends', async () => {
+  const { post, seen } = await pair({}, 0, 'wss')
+  for (const from of [0, 1, 0, 1, 0, 1]) assert.not(await post(from))
+  assert.is(seen.sockets.length, 0)
 })
 
 test('the posts of a broken line go over the link, and a refusal keeps its text', async () => {

@@ -190,11 +190,12 @@ export class GrpcCall implements StreamListener {
     this.#call = call
     this.#state = 'running'
     try {
-      if (bytes.length >= BULK_BYTES_MIN) await call.bulkTurn(bytes.length)
       const decoded = call.convert('read', bytes.length, () =>
         decodeMessage(requestType, bytes, limits),
       )
       const request = decoded instanceof Promise ? await decoded : decoded
+      // This wait comes last, because requests would pile up again in a later one.
+      if (bytes.length >= BULK_BYTES_MIN) await call.bulkTurn(bytes.length)
       const encode = (response: object): Uint8Array => encodeMessage(responseType, response)
       const role = this.caller?.role ?? null
       const response = await handler(

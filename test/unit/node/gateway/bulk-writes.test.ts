@@ -14,6 +14,7 @@ import { b, closeEtcd, type EtcdLab, openEtcd } from './etcd/lab.ts'
 const VALUE_BYTES = 60_000
 /** Five values fill the budget of a turn, and the test's own turns overlap two of those. */
 const WRITES_PER_TURN_MAX = 10
+const SLOW_READINGS = 40
 const opened: { close(): void }[] = []
 
 type Put = (key: string, value: Buffer) => Promise<unknown>
@@ -58,6 +59,11 @@ for (const [name, open] of Object.entries(WRITERS)) {
       }),
     )
     const { machine } = lab.service
+    // The first turns seem slow, as on a busy machine, so requests also wait for the read budget.
+    const { now } = performance
+    let reads = 0
+    performance.now = () => now.call(performance) + 3 * Math.min(reads++, SLOW_READINGS)
+    opened.push({ close: () => Reflect.deleteProperty(performance, 'now') })
     const counts: number[] = []
     let { revision } = machine
     let next = setImmediate(function turn() {

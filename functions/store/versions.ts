@@ -167,6 +167,8 @@ export async function writeVersion(
       return { ...record, version: 0 }
     }
     await requirePrivacyKept(access, present, record)
+    if (present.isPublic !== false && record.isPublic === false)
+      await markKept(access, record, held)
     // The copy for rollbacks has no settings or secrets, so that a rollback cannot bring back a
     // secret that was replaced.
     const bare = sealRecord(
@@ -192,8 +194,25 @@ export async function writeVersion(
       },
       { signal: held.signal },
     )
+    if (succeeded && present.isPublic === false && record.isPublic)
+      await markKept(access, record, held)
     if (succeeded) return record
     await whileHeld(access, held, [])
+  }
+}
+
+/**
+ * Gives the kept versions this `isPublic`, because a rollback by 0.7.0 takes it from there. So that
+ * an interruption opens nothing, they become private before the app does, and public after it.
+ */
+async function markKept(
+  access: Access,
+  { name, isPublic }: FunctionRecord,
+  held: Held,
+): Promise<void> {
+  for (const kept of await keptRecords(access, name)) {
+    const sealed = sealRecord({ ...kept, isPublic }, access.adminToken)
+    await whileHeld(access, held, [['put', keyOfVersion(name, kept.codeOf), sealed]])
   }
 }
 

@@ -18,7 +18,7 @@ import {
 } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
 import { haveRelease, LAST_RELEASE } from '../../../support/release.ts'
-import { clientOf, commandOf, dataOf, nodeOf, outputOf } from '../versions.ts'
+import { clientOf, commandOf, dataOf, nodeOf, outputOf, type Version } from '../versions.ts'
 
 const released = haveRelease(LAST_RELEASE) ? test : test.skip
 test.after.each(cleanUp)
@@ -95,6 +95,27 @@ released('beside a node of the last release, no command leaves a leak in silence
   const closed = await run('bucket', 'private', 'photos', '--yes')
   assert.is.not(closed.code, 0)
   assert.match(closed.said, 'objects with a public ACL are still public')
+})
+
+released('a command of the last release keeps an app private, or public', async () => {
+  const args = ['--no-lan', '--expect', '1', '--functions', '127.0.0.1:0']
+  const node = nodeOf('present', { data: temporaryDirectory(), args })
+  await node.ready()
+  const run = (version: Version, ...words: string[]) =>
+    outputOf(version, [...words, ...dataOf(node)])
+  const isPrivate = async () => JSON.parse(await run('present', 'functions', '--json'))[0].isPrivate
+  const site = (text: string) => writeFiles(temporaryDirectory(), { 'index.html': text })
+  for (const text of ['one', 'two']) await run('present', 'deploy', 'shop', site(text), '--public')
+  for (const wanted of ['private', 'public']) {
+    await run('present', 'functions', wanted, 'shop')
+    for (const words of [
+      ['functions', 'rollback', 'shop'],
+      ['deploy', 'shop', site(wanted)],
+    ]) {
+      await run(LAST_RELEASE, ...words)
+      assert.is(await isPrivate(), wanted === 'private', `${wanted} after ${words.join(' ')}`)
+    }
+  }
 })
 
 test.run()

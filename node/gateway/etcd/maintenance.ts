@@ -1,12 +1,12 @@
 /** The handlers behind `etcdctl snapshot save`, `defrag`, `move-leader` and `endpoint hashkv`. */
+
 import { createHash, type Hash } from 'node:crypto'
 import { runWhole, type Sliced } from '../../../base/pure/slices.ts'
 import type { Long, RangeResult } from '../../../protocol/etcd/messages.ts'
 import { paddingAfter } from '../../../protocol/etcd/snapshot-trailer.ts'
-import type { ErrorBody } from '../../../protocol/protocol.ts'
-import type { Backup } from '../../service.ts'
 import { askAdmin } from '../http/routes/admin.ts'
 import { BACKUP_PART_BYTES } from '../limits.ts'
+import { completeBackup } from '../requests/complete-backup.ts'
 import { Refusal } from '../requests/refusal.ts'
 import { respond } from './cluster.ts'
 import type { Streaming, Unary } from './rpc.ts'
@@ -32,10 +32,7 @@ const LOCAL_RANGE = {
  * assets has those already.
  */
 export const snapshot: Streaming<object> = async (rpc) => {
-  const backup = await rpc.call.ask<Backup | ErrorBody>('read', (answer) =>
-    (rpc.call.user ?? rpc.backend).service.backup(answer),
-  )
-  if ('code' in backup) throw new Refusal(backup)
+  const backup = await completeBackup(rpc.call, (rpc.call.user ?? rpc.backend).service)
   const { sizeBytes, hasAssets } = backup.info
   const padding = hasAssets ? NO_BYTES : paddingAfter(sizeBytes)
   const hash = createHash('sha256')

@@ -2,18 +2,14 @@
  * Sends a backup of the whole state over HTTP, as one checksummed file. It is read in parts, only
  * as fast as the client takes them.
  */
-import type { ErrorBody } from '../../../../protocol/protocol.ts'
-import type { Backup, Service } from '../../../service.ts'
+import type { Service } from '../../../service.ts'
 import { BACKUP_PART_BYTES } from '../../limits.ts'
-import { Refusal } from '../../requests/refusal.ts'
+import { completeBackup } from '../../requests/complete-backup.ts'
 import type { Exchange } from '../wire/exchange.ts'
 
 /** `GET /v1/snapshot`. */
 export async function sendBackup(service: Service, exchange: Exchange): Promise<void> {
-  const made = await exchange.call.ask<Backup | ErrorBody>('read', (answer) =>
-    service.backup(answer),
-  )
-  if ('code' in made) throw new Refusal(made)
+  const made = await completeBackup(exchange.call, service)
   const { clusterId, index, sizeBytes, checksum } = made.info
   const headers = {
     'content-type': 'application/octet-stream',

@@ -175,6 +175,13 @@ step('a damaged asset costs only itself', async () => {
   const { code, stderr, stdout } = await app.attempt(['snapshot', 'save', damaged, '--json'])
   assert.equal([code, JSON.parse(stdout).lacksObjectData], [0, true])
   assert.match(stderr, 'the snapshot lacks 1 large asset of site')
+  const headers = { authorization: `Bearer ${(await app.raft('token', '--role', 'admin')).trim()}` }
+  const routes = { GET: '/v1/snapshot', POST: '/v3/maintenance/snapshot' }
+  for (const [method, path] of Object.entries(routes)) {
+    const answer = await fetch(`${await app.node.url()}${path}`, { method, headers })
+    assert.match(await answer.text(), /would lack 1 large asset of site.*snapshot save/, path)
+    if (method === 'GET') assert.is(answer.ok, false)
+  }
   await app.killAll()
 })
 

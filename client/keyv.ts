@@ -12,7 +12,8 @@
  *   \0NAMESPACE        a marker of `clear`: the namespace ignores bare keys of 0.1.0 that are older than this marker
  *
  * The key `c:d:k` may be of the namespace `c`, of `c:d`, or of none. So an item's media type has
- * the length of its namespace. Items of 0.7.0 lack that. Keyv 6 sets no namespace on the store, and
+ * the length of its namespace. Items of 0.7.0 lack that, so `clear` takes them for those of the
+ * longest namespace that a newer item shows. Keyv 6 sets no namespace on the store, and
  * prefixes its keys with `NAMESPACE::`.
  */
 
@@ -123,7 +124,10 @@ export class KeyvStore {
     const all = await Array.fromAsync(
       this.#db.listBytes(this.#prefixOf(namespace), { keysOnly: true }),
     )
-    const own = all.filter((item) => this.#isOwn(item, namespace))
+    const longer = namespace ? this.#longerPrefixesIn(all, namespace) : []
+    const isOfLonger = ({ key, mediaType }: KvItem): boolean =>
+      mediaType === MEDIA_TYPE && longer.some((one) => decodeUtf8(key).startsWith(one))
+    const own = all.filter((item) => this.#isOwn(item, namespace) && !isOfLonger(item))
     if (!namespace) this.#requireKnown(own)
     while (own.length > 0)
       await Promise.all(own.splice(0, DELETED_AT_ONCE).map(({ key }) => this.#db.delete(key)))
@@ -161,6 +165,16 @@ export class KeyvStore {
   #isOwn({ key, mediaType }: KvItem, namespace: string | undefined): boolean {
     if (mediaType.includes('; ns=')) return mediaType === mediaTypeOf(this.namespace && namespace)
     return !decodeUtf8(key).startsWith(this.#prefix + BARE)
+  }
+
+  #longerPrefixesIn(items: readonly KvItem[], namespace: string): string[] {
+    const prefixes = items.flatMap(({ key, mediaType }) => {
+      const length = Number(mediaType.split('; ns=')[1])
+      return length > namespace.length
+        ? decodeUtf8(key).slice(0, this.#prefix.length + length + 1)
+        : []
+    })
+    return [...new Set(prefixes)]
   }
 
   #requireKnown(items: readonly KvItem[]): void {

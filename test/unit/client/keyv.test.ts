@@ -195,6 +195,21 @@ own('clear spares the namespaces whose keys begin like its own', async () => {
   }
 })
 
+own('clear spares what 0.7.0 has stored for a longer namespace that is in use', async () => {
+  const keyvOf = (namespace: string) =>
+    new Keyv({ store: keyvStore(db, { prefix: 'older/' }), namespace })
+  const outer = keyvOf('c')
+  const inner = keyvOf('c:d')
+  const mediaType = 'text/plain; charset=utf-8'
+  for (const key of ['c:user:1', 'c:d:old'])
+    await db.put(`older/${key}`, '{"value":1}', { mediaType })
+  await inner.set('new', 2)
+  await outer.clear()
+  assert.equal([await outer.get('user:1'), await inner.get('old')], [undefined, 1])
+  await inner.clear()
+  assert.is(await inner.get('old'), undefined)
+})
+
 own('Keyv 6 without a namespace clears no other', async () => {
   const named = newestKeyv('none/', 'a')
   const plain = newestKeyv('none/')

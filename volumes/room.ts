@@ -1,10 +1,10 @@
 /** Keeps a replica from filling its disk, which the machine's node may need too. */
+
 import fs from 'node:fs'
+import { type Space, spaceOf } from '../directory/reserve.ts'
 import type { Contents } from './copy/contents.ts'
 import { Outdated, type VolumeStore } from './store.ts'
 
-/** A replica leaves the smaller of these free. */
-const RESERVE = { share: 0.05, bytes: 512 * 1024 * 1024 }
 /** `stat` counts a file's space in these units. */
 const SECTOR_BYTES = 512
 
@@ -58,10 +58,7 @@ export class Room {
     return runner === this.#runnerId ? null : runner
   }
 
-  #space(): { freeBytes: number; reserveBytes: number } {
-    const { bsize, blocks, bavail } = fs.statfsSync(this.#contents.folder)
-    // Some file systems report no size.
-    const freeBytes = blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize
-    return { freeBytes, reserveBytes: Math.min(RESERVE.bytes, RESERVE.share * blocks * bsize) }
+  #space(): Space {
+    return spaceOf(fs.statfsSync(this.#contents.folder))
   }
 }

@@ -2,19 +2,15 @@
  * Stores chunks as files in a node's data directory. After a power cut a file is complete or
  * absent.
  */
+
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { Semaphore } from '../../base/semaphore.ts'
+import { RESERVE_BYTES_MAX, spaceOf } from '../../directory/reserve.ts'
 import type { FileEdit, Pieces } from '../host.ts'
 import { createFile, editFile, sizeOf } from './file-parts.ts'
 
-/**
- * Chunks leave this much of the disk free, because the node must append to its log even to delete
- * an object.
- */
-const RESERVE_SHARE = 0.05
-const RESERVE_BYTES_MAX = 1024 ** 3
 const TEMPORARY = 'part-'
 
 /** A folder of chunk files. Paths are relative to it, and subfolders are made as needed. */
@@ -44,12 +40,8 @@ export class ChunkFiles {
     const disk = await statfs(this.#root)
       .catch(() => statfs(dirname(this.#root)))
       .catch(() => null)
-    // Some file systems report no size.
-    if (disk === null || !(disk.blocks > 0)) return Number.POSITIVE_INFINITY
-    return (
-      disk.bavail * disk.bsize -
-      Math.min(this.#reserveBytesMax, RESERVE_SHARE * disk.blocks * disk.bsize)
-    )
+    const { freeBytes, reserveBytes } = spaceOf(disk, this.#reserveBytesMax)
+    return freeBytes - reserveBytes
   }
 
   /** Replaces the file, and resolves when it is synced. */

@@ -8,6 +8,8 @@ import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/expo
 import { isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
+import { isInRange } from '../../protocol/kv/keys.ts'
+import { APP_KEYS } from '../../protocol/own-keys.ts'
 import { VolumeFinder } from '../../protocol/volume-records.ts'
 import { volumePrefixOf } from '../../protocol/volumes.ts'
 import {
@@ -55,14 +57,18 @@ const exportKeys: Run = async (invocation) => {
   const result = await withOutput(invocation, file, (write) =>
     withClient(invocation, 'read', (client) => exportWith(invocation, client, file, write)),
   )
-  const { keys, leased, revision, volumes = [] } = result
+  const { keys, leased, ofApps = 0, revision, volumes = [] } = result
   if (volumes.length > 0)
     warn(
       invocation.io,
       `the keys of volumes are left out, because only \`export --all\` can export a volume: ${volumes.join(', ')}`,
     )
   const facts = [keysText(keys), ...(revision === null ? [] : [`revision ${revision}`])]
-  const left = leased > 0 ? `; left out: ${keysText(leased)} of leases or locks` : ''
+  const others = [
+    ...(leased > 0 ? [`${keysText(leased)} of leases or locks`] : []),
+    ...(ofApps > 0 ? [`${keysText(ofApps)} of apps`] : []),
+  ]
+  const left = others.length > 0 ? `; left out: ${others.join(', ')}` : ''
   return reportOutput(invocation, file, { file, ...result }, [
     `OK ${file}  (${facts.join(', ')}${left})`,
   ])
@@ -81,7 +87,14 @@ async function exportWith(invocation: Invocation, client: Client, file: string, 
   for (const { name } of volumes)
     if (`${prefix}`.startsWith(volumePrefixOf(name))) finder.names.add(name)
   const copy = (advance: Advance) =>
-    writeLines({ pages, finder, logTimeMs, write, advance }).catch(explain)
+    writeLines({
+      pages,
+      finder,
+      hasApps: isInRange(prefix, APP_KEYS),
+      logTimeMs,
+      write,
+      advance,
+    }).catch(explain)
   // There is no progress bar when the keys go to a pipe or a terminal, because they could mix with
   // the bar on the screen.
   const hasBar = !isStdout(file) || fstatSync(1).isFile()
@@ -101,22 +114,27 @@ async function* livePages(client: Client, prefix: Uint8Array): Pages {
 async function writeLines(parts: {
   readonly pages: Pages
   readonly finder: VolumeFinder
+  /** Whether the prefix asks for the keys of apps. */
+  readonly hasApps: boolean
   readonly logTimeMs: number
   readonly write: Write
   readonly advance: Advance
-}): Promise<{ keys: number; leased: number; volumes?: string[] }> {
-  const { pages, finder, logTimeMs, advance } = parts
+}): Promise<{ keys: number; leased: number; ofApps?: number; volumes?: string[] }> {
+  const { pages, finder, hasApps, logTimeMs, advance } = parts
   const write = (lines: readonly KeyLine[]) =>
     parts.write(Buffer.from(lines.map((line) => `${encodeKeyLine(line)}\n`).join('')))
   const tally = new Tally()
   let leased = 0
+  let ofApps = 0
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never
     // expire.
     const lasting = items.filter(isLasting)
+    const wanted = hasApps ? lasting : lasting.filter(({ key }) => !isInRange(key, APP_KEYS))
+    ofApps += lasting.length - wanted.length
     // An import of a volume's keys would replace its base by one whose files are gone.
-    const own = lasting.filter((item) => finder.take(item) === null)
+    const own = wanted.filter((item) => finder.take(item) === null)
     const lines = own.map((item) => keyLineOf(item, logTimeMs))
     for (const line of lines) tally.add(line)
     leased += items.length - lasting.length
@@ -126,7 +144,12 @@ async function writeLines(parts: {
   const trailer = tally.finish()
   await write([{ kind: 'trailer', ...trailer }])
   const volumes = [...finder.names]
-  return { keys: trailer.count, leased, ...(volumes.length > 0 && { volumes }) }
+  return {
+    keys: trailer.count,
+    leased,
+    ...(ofApps > 0 && { ofApps }),
+    ...(volumes.length > 0 && { volumes }),
+  }
 }
 
 function explain(error: unknown): never {

@@ -6,6 +6,8 @@ import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
 import { hintIn } from '../../base/command-error.ts'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
+import { isInRange } from '../../protocol/kv/keys.ts'
+import { APP_KEYS } from '../../protocol/own-keys.ts'
 import {
   CommandError,
   EXIT,
@@ -15,6 +17,7 @@ import {
   type Run,
   report,
   textFlag,
+  warn,
 } from '../command.ts'
 import { withClient } from '../connect/with-client.ts'
 import { mayProceed, needsPlan } from '../output/confirm.ts'
@@ -35,7 +38,12 @@ export const importKeys: Run = async (invocation) => {
   // stream that cannot be read again.
   return withClient(invocation, 'write', async (client) => {
     const planned = needsPlan(invocation) ? new PlannedVersions() : null
-    const { total, existing } = await check(invocation, input, client, planned)
+    const { total, existing, ofApps } = await check(invocation, input, client, planned)
+    if (ofApps > 0)
+      warn(
+        invocation.io,
+        `left out: ${keysText(ofApps)} of apps, under functions/. Deploy each app, or bring it back with \`undo app\``,
+      )
     if (planned && !(await mayProceed(invocation, importPlan(file, total, existing))))
       return EXIT.ok
     const task = { label: 'importing', unit: 'keys', total } as const
@@ -63,8 +71,10 @@ function check(
   return withProgress(invocation, task, async (advance) => {
     let total = 0
     let existing = 0
+    let ofApps = 0
     try {
-      for await (const batch of batchesOf(keysIn(input.first(advance), input.name))) {
+      const keys = keysIn(input.first(advance), input.name)
+      for await (const batch of batchesOf(keys, () => ofApps++)) {
         total += batch.length
         if (planned === null) continue
         const note = async ({ key }: NumberedKey): Promise<void> => {
@@ -84,7 +94,7 @@ function check(
           : hint,
       )
     }
-    return { total, existing }
+    return { total, existing, ofApps }
   })
 }
 
@@ -136,13 +146,21 @@ async function put(
   return succeeded
 }
 
-/** No batch has a key twice: a retry may reorder its puts, and the last line of a key must win. */
+/**
+ * No batch has a key twice: a retry may reorder its puts, and the last line of a key must win. The
+ * keys of apps are left out, because they would replace an app by one whose files may be gone.
+ */
 async function* batchesOf(
   keys: AsyncIterable<NumberedKey>,
+  onAppKey = (): unknown => null,
 ): AsyncGenerator<readonly NumberedKey[]> {
   let batch = new Map<string, NumberedKey>()
   let bytes = 0
   for await (const one of keys) {
+    if (isInRange(one.key, APP_KEYS)) {
+      onAppKey()
+      continue
+    }
     const name = Buffer.from(one.key).toString('latin1')
     if (batch.has(name) || batch.size === BATCH.keys || bytes >= BATCH.bytes) {
       yield [...batch.values()]

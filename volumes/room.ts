@@ -1,7 +1,7 @@
 /** Keeps a replica from filling its disk, which the machine's node may need too. */
 
 import fs from 'node:fs'
-import { type Space, spaceOf } from '../directory/reserve.ts'
+import { type Space, spaceOf } from '../base/files/disk-reserve.ts'
 import type { Contents } from './copy/contents.ts'
 import { Outdated, type VolumeStore } from './store.ts'
 

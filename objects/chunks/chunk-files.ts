@@ -6,8 +6,8 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { RESERVE_BYTES_MAX, spaceOf } from '../../base/files/disk-reserve.ts'
 import { Semaphore } from '../../base/semaphore.ts'
-import { RESERVE_BYTES_MAX, spaceOf } from '../../directory/reserve.ts'
 import type { FileEdit, Pieces } from '../host.ts'
 import { createFile, editFile, sizeOf } from './file-parts.ts'
 

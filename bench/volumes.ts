@@ -2,8 +2,9 @@
  * A SQLite program under `raft-p2p run` on three nodes, in turns with the same program on a local
  * disk. `npx tsx bench/volumes.ts [files] [cluster|local]` after `npm run build`. It needs
  * /dev/fuse. By default the last part writes 100,000 files, and needs 12 GB of disk. The second
- * argument is that of `--fsync`.
+ * argument is that of `--fsync`. `TEST_RELEASE=0.7.0` measures that release instead.
  */
+
 import { randomBytes } from 'node:crypto'
 import { get } from 'node:http'
 import { join } from 'node:path'
@@ -11,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { askFiles } from '../client/file-requests.ts'
 import { type Machine, machinesOf, primaryOf } from '../test/process/volumes/lab.ts'
 import { freePort } from '../test/support/free-port.ts'
+import { BUILD } from '../test/support/process/disk-cluster.ts'
 import {
   cleanUp,
   eventually,
@@ -24,7 +26,7 @@ import { memoryMb } from './machine.ts'
 
 process.env.RAFT_P2P_DHT = 'private'
 const FILES = Number(process.argv[2] ?? 100_000)
-const FSYNC = ['--fsync', process.argv[3] ?? 'cluster']
+const FSYNC = process.argv[3] === undefined ? [] : ['--fsync', process.argv[3]]
 const PROGRAM = join(ROOT, 'bench/volume-program.mjs')
 const LARGE_MB = 200
 const ROWS = 100
@@ -63,7 +65,7 @@ async function takeover(name: string): Promise<void> {
   await primary.says('no longer')
 }
 
-const machines = await machinesOf(3)
+const machines = await machinesOf(3, 3, [], 'node', BUILD.cli)
 try {
   for (const one of machines)
     Object.assign(one, { program: PROGRAM }).start(['--data', `${one.node.options.data}`, ...FSYNC])

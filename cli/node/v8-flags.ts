@@ -105,6 +105,10 @@ export class V8Flags {
   }
 
   start(): void {
+    // The objects of requests are long-lived during a log replay or a burst. V8 would then allocate
+    // all later ones in the old generation (pretenuring), where they would keep their buffers alive
+    // until a full collection.
+    this.#set('pretenuring', '--no-allocation-site-pretenuring')
     for (const flag of EARLY_OPTIMISATION) this.#set(flag.slice(0, flag.indexOf('=')), flag)
   }
 

@@ -68,6 +68,8 @@ export interface StartOptions {
   readonly etcd?: string | undefined
 }
 
+/** An idle cluster's first restore point would take CPU time from the one that is measured. */
+const LATE_POINT = { TEST_FIRST_POINT_MS: '3600000' }
 /** Room for all versions of the keys that a long run writes. */
 const ETCD_QUOTA_BYTES = 8 * 1024 ** 3
 
@@ -135,7 +137,11 @@ async function startRaft(
     profiles !== null && isProfiled(name) ? { NODE_OPTIONS: profiler, PROFILE_DIR: profiles } : {}
   const runtime = name === 'bun' || name === 'deno' ? name : null
   const program = runtime === null ? { cli: join(root, 'dist/node/cli.js') } : { runtime }
-  const cluster = startCluster(nodes, { args, env: { ...env, ...nodeEnv }, ...program })
+  const cluster = startCluster(nodes, {
+    args,
+    env: { ...LATE_POINT, ...env, ...nodeEnv },
+    ...program,
+  })
   const leader = (await agreed(cluster)).findIndex(({ role }) => role === 'leader')
   const urls = await Promise.all(cluster.map((node) => node.url()))
   const library = pathToFileURL(join(root, 'dist/client/node.js')).href

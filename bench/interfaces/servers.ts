@@ -1,4 +1,5 @@
 /** The servers of bench/interfaces.ts, and a way to call each through each interface. */
+
 import type { S3 } from '@aws-sdk/client-s3'
 import { Etcd3 } from 'etcd3'
 import type { Page } from 'playwright-core'
@@ -6,6 +7,7 @@ import { type Client, connect } from '../../client/client.ts'
 import { startEtcd } from '../../test/process/etcd/programs.ts'
 import { openPage } from '../../test/support/browser.ts'
 import { freePort } from '../../test/support/free-port.ts'
+import { BUILD } from '../../test/support/process/disk-cluster.ts'
 import {
   type NodeProcess,
   Running,
@@ -48,7 +50,7 @@ async function run(command: string[], env: NodeJS.ProcessEnv, input = ''): Promi
 
 export async function startServers(): Promise<Servers> {
   const args = ['--functions', `127.0.0.1:${await freePort()}`]
-  const { nodes, endpoints, credentials } = await startS3Cluster(1, { args })
+  const { nodes, endpoints, credentials } = await startS3Cluster(1, { args, ...BUILD })
   const node = nodes[0] as NodeProcess
   const url = await node.url()
   const etcd = await startEtcd(['--max-txn-ops=1000'])
@@ -63,11 +65,12 @@ export async function startServers(): Promise<Servers> {
     RESTIC_REPOSITORY: temporaryDirectory(),
     RESTIC_PASSWORD: 'dummy',
   }
+  const program = BUILD.cli ? [process.execPath, BUILD.cli] : runtimeCommand('node')
   const raft: Command = (line, input) => {
     const [words = '', ...rest] = line.split(' -- ')
     const tail = rest.flatMap((one) => ['--', ...one.split(' ')])
     const data = ['--data', `${node.options.data}`]
-    return run([...runtimeCommand('node'), ...words.split(' '), ...data, ...tail], env, input)
+    return run([...program, ...words.split(' '), ...data, ...tail], env, input)
   }
   const link = (await raft('dashboard --role admin')).trim()
   let page: Page | undefined

@@ -1,7 +1,7 @@
 /**
  * What two of our bypasses of libraries gain (docs/internals/decisions.md). After
- * `npm run build`: `npx tsx bench/bypasses.ts [PART...]`. It needs wrk, and takes about three minutes.
- * Nothing leaves this machine.
+ * `npm run build`: `npx tsx bench/bypasses.ts [PART...]`. It needs wrk, and takes about three
+ * minutes. Nothing leaves this machine.
  *
  *   gets    our HTTP client for GETs to workerd, against that of node:http
  *   http2   a node's gets over gRPC, against a node:http2 server that does no work

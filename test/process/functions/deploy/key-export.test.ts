@@ -1,6 +1,8 @@
 // timeout: 100 s
 // long
-/** `export` and `import` copy a user's keys in a cluster that has apps, and leave the apps alone. */
+/**
+ * `export` and `import` copy a user's keys in a cluster that has apps, and leave the apps alone.
+ */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'uvu'

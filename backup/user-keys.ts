@@ -52,3 +52,22 @@ export function isSpared(key: Uint8Array, prefix: string): boolean {
     (one) => !prefix.startsWith(one) && keyText(key).startsWith(one),
   )
 }
+
+/**
+ * Matches the keys that `deploy` and the hosts write for an app, without the prefix that they all
+ * share, which is the key of the app's record.
+ */
+export const APP_KEY_END =
+  /^(\/(pending|started|trial|failed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
+export const SEALED = /^[\da-f]{64}\n\{/
+
+/**
+ * Whether raft-p2p has written this key for an app or a login. A user's key may lie beside those.
+ */
+export function isOfApps({ key, value }: Pick<KvItem, 'key' | 'value'>): boolean {
+  const text = keyText(key)
+  if (!text.startsWith(FUNCTIONS_PREFIX)) return false
+  const end = text.slice(text.split('/', 2).join('/').length)
+  if (end === '') return SEALED.test(keyText(value.subarray(0, 100)))
+  return text.startsWith(LOGINS_PREFIX) || APP_KEY_END.test(end)
+}

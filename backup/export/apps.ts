@@ -17,17 +17,10 @@ import {
 } from '../../functions/store/record.ts'
 import { type Source, unpackSource } from '../../functions/store/source.ts'
 import { ASSETS_BUCKET, FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
-import { keyText } from '../user-keys.ts'
+import { APP_KEY_END, keyText, SEALED } from '../user-keys.ts'
 import { failedPart, filePart, type Part } from './part.ts'
 import type { Spool } from './spool.ts'
 import type { StoredFiles } from './stored-files.ts'
-
-/**
- * Matches the keys that `deploy` and the hosts write for an app, without the prefix that they all
- * share, which is the key of the app's record.
- */
-const APP_KEY_END = /^(\/(pending|started|trial|failed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
-const SEALED = /^[\da-f]{64}\n\{/
 
 /** The apps by name. A record is null if no known admin token can verify and decrypt it. */
 export type Apps = ReadonlyMap<string, FunctionRecord | null>

@@ -5,7 +5,7 @@
 
 import { fstatSync } from 'node:fs'
 import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/export/key-lines.ts'
-import { isLasting } from '../../backup/user-keys.ts'
+import { isLasting, isOfApps } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { isInRange } from '../../protocol/kv/keys.ts'
@@ -131,7 +131,7 @@ async function writeLines(parts: {
     // Keys attached to a client's lease are left out: imported without the lease, they would never
     // expire.
     const lasting = items.filter(isLasting)
-    const wanted = hasApps ? lasting : lasting.filter(({ key }) => !isInRange(key, APP_KEYS))
+    const wanted = hasApps ? lasting : lasting.filter((item) => !isOfApps(item))
     ofApps += lasting.length - wanted.length
     // An import of a volume's keys would replace its base by one whose files are gone.
     const own = wanted.filter((item) => finder.take(item) === null)

@@ -3,11 +3,10 @@
  */
 
 import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
+import { isOfApps } from '../../backup/user-keys.ts'
 import { hintIn } from '../../base/command-error.ts'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
-import { isInRange } from '../../protocol/kv/keys.ts'
-import { APP_KEYS } from '../../protocol/own-keys.ts'
 import {
   CommandError,
   EXIT,
@@ -157,7 +156,7 @@ async function* batchesOf(
   let batch = new Map<string, NumberedKey>()
   let bytes = 0
   for await (const one of keys) {
-    if (isInRange(one.key, APP_KEYS)) {
+    if (isOfApps(one)) {
       onAppKey()
       continue
     }

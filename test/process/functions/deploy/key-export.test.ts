@@ -35,8 +35,10 @@ test('an export imports whole, and a file with the keys of apps changes no app',
   assert.is(await importAll(), '')
   assert.match(await app.raft('export', '--prefix', 'functions/'), '"functions/site"')
 
-  const lines = ['functions/site', ...own].map((key) => JSON.stringify({ key, value: 'exported' }))
-  writeFileSync(file, lines.join('\n'))
+  const older = { key: 'functions/site', value: record.replace('"version":1', '"version":0') }
+  assert.is.not(older.value, record)
+  const lines = [older, ...own.map((key) => ({ key, value: 'exported' }))]
+  writeFileSync(file, lines.map((one) => JSON.stringify(one)).join('\n'))
   assert.match(await importAll(), '1 key of apps')
 })
 

@@ -195,7 +195,10 @@ export async function writeVersion(
       { signal: held.signal },
     )
     if (succeeded && present.isPublic === false && record.isPublic)
-      await markKept(access, record, held)
+      await markKept(access, record, held).catch((error: unknown) => {
+        // The version is stored, so the caller must not be told to repeat it.
+        if (!(error instanceof RaftError)) throw error
+      })
     if (succeeded) return record
     await whileHeld(access, held, [])
   }
@@ -210,9 +213,20 @@ async function markKept(
   { name, isPublic }: FunctionRecord,
   held: Held,
 ): Promise<void> {
-  for (const kept of await keptRecords(access, name)) {
-    const sealed = sealRecord({ ...kept, isPublic }, access.adminToken)
-    await whileHeld(access, held, [['put', keyOfVersion(name, kept.codeOf), sealed]])
+  for (const version of await keptVersions(access, name)) {
+    const key = keyOfVersion(name, version)
+    // A node may sign the record again meanwhile, after a rotation.
+    for (;;) {
+      const { record, revision = 0 } = (await storedAt(access, name, key)) ?? {}
+      if (!record) break
+      const sealed = sealRecord({ ...record, isPublic }, access.adminToken)
+      const { succeeded } = await access.client.txn(
+        { if: [held.proof, [key, 'revision', '=', revision]], do: [['put', key, sealed]] },
+        { signal: held.signal },
+      )
+      if (succeeded) break
+      await whileHeld(access, held, [])
+    }
   }
 }
 

@@ -85,7 +85,7 @@ export const ERROR_MEANINGS: Readonly<Record<string, string>> = {
   unsupported:
     'The write needs a higher feature level than the cluster uses. Upgrade every member.',
   unsafe:
-    'The membership change could leave the cluster without a quorum, or remove the last copy of a file.',
+    'The membership change could leave the cluster without a quorum, or remove the last copy of a file. Or a snapshot over HTTP would lack assets.',
   untrusted: 'The client does not trust the TLS certificate of any node that it reached.',
   unwritable: 'stdout, or the file of `snapshot save` or `export`, cannot be written.',
   usage: 'An argument, flag, option or topic is malformed.',

@@ -14,6 +14,6 @@ export async function completeBackup(call: Call, service: Service): Promise<Back
   backup.close()
   throw refuse(
     'unsafe',
-    advice`the snapshot would lack ${lacks}. Start the members that are down, or deploy the site again. To save the rest: ${onCluster('snapshot save snapshot.raft')}`,
+    advice`the snapshot would lack ${lacks}. Start the members that are down, or deploy the site again. \`files check\` lists lost assets, and \`files rm\` removes those of earlier versions. To save the rest: ${onCluster('snapshot save snapshot.raft')}`,
   )
 }

@@ -494,7 +494,7 @@ export function operationsWith(limits: GatewayLimits): Readonly<Record<string, O
         'a snapshot of the replicated state and the assets of sites, without the data of other large objects',
       answer: { 'application/octet-stream': {} },
       headers: ['Raft-Cluster-Id', 'Raft-Index', 'Raft-Snapshot-Sha256'],
-      errors: ['disk-full'],
+      errors: ['disk-full', 'unsafe'],
     },
   }
 }

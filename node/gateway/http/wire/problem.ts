@@ -18,7 +18,7 @@ export const MEANINGS: Readonly<Record<ErrorCode, Meaning>> = {
   'forbidden-origin': { status: 403, title: 'Refused for this Origin or Host' },
   'not-found': { status: 404, title: 'Not found' },
   unsupported: { status: 501, title: 'Not every member runs a version that can do this' },
-  unsafe: { status: 409, title: 'It would cost the cluster its quorum' },
+  unsafe: { status: 409, title: 'It would put the quorum or data at risk' },
   unfinished: { status: 409, title: 'The job was started, and did not finish' },
   'lock-lost': { status: 409, title: 'The lease had ended' },
   'session-expired': { status: 409, title: 'The session has expired' },

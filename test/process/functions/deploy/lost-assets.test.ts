@@ -182,6 +182,11 @@ step('a damaged asset costs only itself', async () => {
     assert.match(await answer.text(), /would lack 1 large asset of site.*snapshot save/, path)
     if (method === 'GET') assert.is(answer.ok, false)
   }
+  const lost = `fn.assets/site/${hash('sha256', PHOTOS[7] as Buffer)}`
+  assert.match((await app.attempt(['files', 'check'])).stdout, lost)
+  await app.raft('files', 'rm', lost, '--yes')
+  const answer = await fetch(`${await app.node.url()}/v1/snapshot`, { headers })
+  assert.equal([answer.status, (await answer.bytes()).length > 3_000_000], [200, true])
   await app.killAll()
 })
 

@@ -58,16 +58,22 @@ export function isSpared(key: Uint8Array, prefix: string): boolean {
  * share, which is the key of the app's record.
  */
 export const APP_KEY_END =
-  /^(\/(pending|started|trial|failed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
+  /^(\/(pending|started|trial|failed|missed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
 export const SEALED = /^[\da-f]{64}\n\{/
 
 /**
- * Whether raft-p2p has written this key for an app or a login. A user's key may lie beside those.
+ * Returns a test of whether raft-p2p has written a key for an app or a login. Give it the keys in
+ * order: a user's key may have the same form, so only an app's signed record shows whose they are.
  */
-export function isOfApps({ key, value }: Pick<KvItem, 'key' | 'value'>): boolean {
-  const text = keyText(key)
-  if (!text.startsWith(FUNCTIONS_PREFIX)) return false
-  const end = text.slice(text.split('/', 2).join('/').length)
-  if (end === '') return SEALED.test(keyText(value.subarray(0, 100)))
-  return text.startsWith(LOGINS_PREFIX) || APP_KEY_END.test(end)
+export function appKeyTest(): (item: Pick<KvItem, 'key' | 'value'>) => boolean {
+  const records = new Set<string>()
+  return ({ key, value }) => {
+    const text = keyText(key)
+    if (text.startsWith(LOGINS_PREFIX)) return true
+    const record = text.split('/', 2).join('/')
+    if (!text.startsWith(FUNCTIONS_PREFIX) || !APP_KEY_END.test(text.slice(record.length)))
+      return false
+    if (SEALED.test(keyText(value.subarray(0, 100)))) records.add(record)
+    return records.has(record)
+  }
 }

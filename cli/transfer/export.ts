@@ -5,7 +5,7 @@
 
 import { fstatSync } from 'node:fs'
 import { encodeKeyLine, type KeyLine, keyLineOf, Tally } from '../../backup/export/key-lines.ts'
-import { isLasting, isOfApps } from '../../backup/user-keys.ts'
+import { appKeyTest, isLasting } from '../../backup/user-keys.ts'
 import { advice, onCluster } from '../../base/pure/advice.ts'
 import type { Client, KvItem } from '../../client/client.ts'
 import { isInRange } from '../../protocol/kv/keys.ts'
@@ -126,6 +126,7 @@ async function writeLines(parts: {
   const tally = new Tally()
   let leased = 0
   let ofApps = 0
+  const isOfApps = appKeyTest()
   await write([{ kind: 'header' }])
   for await (const items of pages) {
     // Keys attached to a client's lease are left out: imported without the lease, they would never

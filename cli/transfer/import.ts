@@ -3,7 +3,7 @@
  */
 
 import { ABSENT, PlannedVersions } from '../../backup/undo/planned.ts'
-import { isOfApps } from '../../backup/user-keys.ts'
+import { appKeyTest } from '../../backup/user-keys.ts'
 import { hintIn } from '../../base/command-error.ts'
 import { advice, messageIn } from '../../base/pure/advice.ts'
 import type { Client } from '../../client/client.ts'
@@ -153,6 +153,7 @@ async function* batchesOf(
   keys: AsyncIterable<NumberedKey>,
   onAppKey = (): unknown => null,
 ): AsyncGenerator<readonly NumberedKey[]> {
+  const isOfApps = appKeyTest()
   let batch = new Map<string, NumberedKey>()
   let bytes = 0
   for await (const one of keys) {

@@ -151,7 +151,6 @@ export const EXEMPT: Readonly<Record<string, string>> = {
   'backup/target.ts#isSameLocation': 'compares two texts',
   'backup/target.ts': 'a URL that the command has checked',
   'backup/state-reader.ts#StateReader': 'a checksummed snapshot: unit/backup/format.test.ts',
-  'backup/user-keys.ts#isOfApps': 'it only matches patterns against bytes, and decodes nothing',
   'backup/user-keys.ts#isLasting': 'looks at a decoded item',
   'objects/admission.ts#isQuorumCramped': 'counts members',
   'node/state/catalog/blobs.ts#isAvailable': 'looks at the catalog',

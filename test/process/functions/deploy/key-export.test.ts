@@ -17,7 +17,7 @@ test.after(cleanUp)
 test('an export imports whole, and a file with the keys of apps changes no app', async () => {
   const app = (await startApps([BUILD]))[0] as AppNode
   await app.raft('deploy', 'site', writeFiles(temporaryDirectory(), { 'index.html': 'home' }))
-  const own = ['a', 'functions', 'z']
+  const own = ['a', 'functions/no-app/versions/1', 'functions/no-app/failed']
   for (const key of own) await app.raft('put', key, 'exported')
   const record = await app.raft('get', 'functions/site')
   const file = join(temporaryDirectory(), 'keys.jsonl')

@@ -58,7 +58,7 @@ export function isSpared(key: Uint8Array, prefix: string): boolean {
  * share, which is the key of the app's record.
  */
 export const APP_KEY_END =
-  /^(\/(pending|started|trial|failed|missed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
+  /^(\/(pending|started|trial|failed|place|missed|versions\/\d+|blobs\/[\da-f]{64}\/\d+))?$/
 export const SEALED = /^[\da-f]{64}\n\{/
 
 /**

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BUILD } from '../../../support/process/disk-cluster.ts'
-import { cleanUp, temporaryDirectory } from '../../../support/process/harness.ts'
+import { cleanUp, eventually, temporaryDirectory } from '../../../support/process/harness.ts'
 import { writeFiles } from '../../../support/project-files.ts'
 import { type AppNode, startApps } from '../workerd/app-cluster.ts'
 
@@ -17,6 +17,10 @@ test.after(cleanUp)
 test('an export imports whole, and a file with the keys of apps changes no app', async () => {
   const app = (await startApps([BUILD]))[0] as AppNode
   await app.raft('deploy', 'site', writeFiles(temporaryDirectory(), { 'index.html': 'home' }))
+  const watcher = writeFiles(temporaryDirectory(), { 'a.js': 'export default { changed() {} }' })
+  await app.raft('deploy', 'watcher', join(watcher, 'a.js'), '--watch', 'apps/watcher/')
+  const cursor = ['get', 'functions/watcher/place']
+  await eventually("the watch's cursor", async () => (await app.attempt(cursor)).code === 0)
   const own = ['a', 'functions/no-app/versions/1', 'functions/no-app/failed']
   for (const key of own) await app.raft('put', key, 'exported')
   const record = await app.raft('get', 'functions/site')

@@ -9,6 +9,7 @@ import type { VolumeFolder } from './folder.ts'
 import { writeBase } from './log/base-writer.ts'
 import { Checkpoint, encodeCheckpoint } from './log/checkpoint.ts'
 import { Incoming } from './log/incoming.ts'
+import { hasAllFiles, readableParts } from './log/readable.ts'
 import { type FileSource, restore } from './log/restore.ts'
 import type { Room } from './room.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
@@ -37,6 +38,9 @@ export class Restorer {
     const checkpoint = await this.#checkpoint()
     const store = this.#store.at(base.generation)
     if (!(await checkpoint?.leadsInto(base, store, this.#clusterId, signal))) return null
+    // Without the manifest, all must be stored again. Only `repair` can start anew after a crash.
+    if (!(await store.primary(signal)) && !(await readableParts(store, signal)).has(base.file))
+      return null
     contents.reset()
     const copy = await checkpoint?.open(contents, signal).catch(() => signal.throwIfAborted())
     if (!copy) return null
@@ -67,6 +71,12 @@ export class Restorer {
     }
     contents.reset()
     return restore({ store: this.incoming, contents, signal, beforeChanges }, base)
+  }
+
+  /** Whether the copy lacks changes, and the cluster has all files without it. */
+  async isNeedless(base: BaseRecord, signal: AbortSignal): Promise<boolean> {
+    const store = this.#store.at(base.generation)
+    return !(await this.currentCheckpoint(store, signal)) && hasAllFiles(store, base, signal)
   }
 
   /** Removes the copy, so that the next restore needs no room for its files twice. */

@@ -24,7 +24,7 @@ export class Room {
     this.#runnerId = runnerId
   }
 
-  /** Throws if no further file should be fetched. With half the reserve, that is seldom. */
+  /** Throws if the copy should not grow any further. With half the reserve, that is seldom. */
   async require(signal: AbortSignal): Promise<void> {
     const { freeBytes, reserveBytes } = this.#space()
     if (freeBytes < reserveBytes / 2 && (await this.otherPrimary(signal)) !== null)

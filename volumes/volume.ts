@@ -153,11 +153,17 @@ export class Volume {
     } catch (error) {
       // Beside a primary, this copy is not the last whole one.
       const isFull = (error as NodeJS.ErrnoException).code === 'ENOSPC'
-      if (isFull && (await this.#room.otherPrimary(stop))) await this.#restorer.discard()
+      if (
+        isFull &&
+        ((await this.#room.otherPrimary(stop)) || (await this.#restorer.isNeedless(base, stop)))
+      )
+        await this.#restorer.discard()
       return this.#repair(store, error as Error)
     }
     this.#failedRestores = 0
-    const reader = new LogReader(store, copy, stop, this.#restorer.incoming)
+    const reader = new LogReader(store, copy, stop, this.#restorer.incoming, () =>
+      this.#room.require(stop),
+    )
     Object.assign(this.#runner, { copy, revision: () => reader.revision })
     let term: Term | null = null
     let current: BaseRecord

@@ -2,7 +2,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { decodeBase } from '../../protocol/volume-records.ts'
 import type { LocalCopy } from '../copy/local-copy.ts'
-import { type BaseRecord, decodeEntry, Outdated, type VolumeStore } from '../store.ts'
+import {
+  type BaseRecord,
+  decodeEntry,
+  type LogEntry,
+  Outdated,
+  type VolumeStore,
+} from '../store.ts'
 import { Replay } from './replay.ts'
 import type { FileSource } from './restore.ts'
 
@@ -17,8 +23,16 @@ export class LogReader {
   readonly #copy: LocalCopy
   readonly #replay: Replay
   readonly #signal: AbortSignal
+  readonly #requireRoom: () => Promise<void>
 
-  constructor(store: VolumeStore, copy: LocalCopy, signal: AbortSignal, files: FileSource = store) {
+  constructor(
+    store: VolumeStore,
+    copy: LocalCopy,
+    signal: AbortSignal,
+    files: FileSource = store,
+    requireRoom = async (): Promise<void> => {},
+  ) {
+    this.#requireRoom = requireRoom
     this.#store = store
     this.#files = files
     this.#copy = copy
@@ -37,7 +51,7 @@ export class LogReader {
       const next = this.#copy.sequence + 1
       const { entries, more, revision } = await ask(() => store.logPage(next, signal))
       for (const entry of entries)
-        await this.#replay.apply(entry, (file) => ask(() => this.#files.read(file, signal)))
+        await this.#apply(entry, (file) => ask(() => this.#files.read(file, signal)))
       if (more) continue
       // A log that was cut beyond this copy, or replaced by an undo, looks like one without news.
       const base = await ask(() => store.base(signal))
@@ -64,13 +78,18 @@ export class LogReader {
       if (base !== null && this.#isNews(base)) return
       if (base !== null) this.#noteBase(base)
       if (key.startsWith(keys.log) && event.type === 'put')
-        await this.#replay.apply(decodeEntry(event), (file) => this.#files.read(file, signal))
+        await this.#apply(decodeEntry(event), (file) => this.#files.read(file, signal))
       this.revision = event.revision
     }
   }
 
   close(): void {
     this.#replay.close()
+  }
+
+  async #apply(entry: LogEntry, read: (file: string) => Promise<Buffer>): Promise<void> {
+    await this.#requireRoom()
+    await this.#replay.apply(entry, read)
   }
 
   /** Whether the base says more than the log before it, as after an undo or a repair. */

@@ -2,7 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askFiles } from '../../client/file-requests.ts'
 import type { CheckedPage } from '../../protocol/objects.ts'
-import type { VolumeStore } from '../store.ts'
+import type { BaseRecord, VolumeStore } from '../store.ts'
+import { decodeManifest } from './manifest.ts'
 
 /** A file counts as damaged after this time, because its members may only be restarting. */
 const DOUBT_MS = 5000
@@ -19,6 +20,22 @@ export async function readableParts(store: VolumeStore, signal: AbortSignal): Pr
   if (damaged.size === 0) return parts
   await sleep(DOUBT_MS, null, { signal })
   return parts.difference(damaged.intersection(await damagedFiles(store, signal)))
+}
+
+/** Whether the cluster has every file that a machine without a copy would fetch. */
+export async function hasAllFiles(
+  store: VolumeStore,
+  base: BaseRecord,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const readable = await readableParts(store, signal)
+  if (!readable.has(base.file)) return false
+  const { packs } = await decodeManifest(await store.read(base.file, signal))
+  const log = await store.log(signal)
+  return (
+    packs.every(([file]) => readable.has(file)) &&
+    log.every((entry) => !('file' in entry) || readable.has(entry.file))
+  )
 }
 
 async function damagedFiles(

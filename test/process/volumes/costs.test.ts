@@ -1,17 +1,23 @@
 // timeout: 300 s
 // long
 /** What a volume sends and fetches, and what it does to a small disk. */
-import { mkdirSync } from 'node:fs'
+
+import { statfsSync } from 'node:fs'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cleanUp, eventually } from '../../support/process/harness.ts'
+import { mountDisk } from '../../support/process/mount-disk.ts'
 import { asAdmin } from '../../support/process/s3-cluster.ts'
 import { hasFindings, type Machine, machinesOf, mayMount, ok, tokenForRun } from './lab.ts'
 import { meterOf, rewriting } from './meter.ts'
 
 const mounted = mayMount() ? test : test.skip
 const asRoot = process.getuid?.() === 0 ? mounted : test.skip
-test.after.each(cleanUp)
+const disks: (() => void)[] = []
+test.after.each(() => {
+  for (const remove of disks.splice(0)) remove()
+  return cleanUp()
+})
 
 const baseOf = ({ node }: Machine) =>
   asAdmin(node, async (admin) => JSON.parse(`${await admin.get('volumes/notes/base')}`))
@@ -59,12 +65,19 @@ mounted('new bytes cross the line once, and a clean stop needs no fetch', async 
   assert.equal(await third.ask('/tree'), last)
 })
 
-asRoot('a replica stands back while the volume does not fit on its disk', async () => {
+/** The second machine is a replica whose folder is a disk of this size. */
+async function besideSmallDisk(bytes: number): Promise<[Machine, Machine]> {
   const [first, second] = (await machinesOf(2, 1)) as [Machine, Machine]
   await first.join()
-  mkdirSync(second.folder)
-  const mount = `mount -t tmpfs -o size=100m none ${second.folder} && exec "$@"`
-  await second.join([], ['unshare', '--mount', 'sh', '-c', mount, 'sh'])
+  const remove = mountDisk(second.folder, bytes)
+  assert.ok(remove)
+  disks.push(remove)
+  await second.join()
+  return [first, second]
+}
+
+asRoot('a replica stands back while the volume does not fit on its disk', async () => {
+  const [first, second] = await besideSmallDisk(100 * 2 ** 20)
   await first.sh('head -c 130000000 /dev/urandom > large')
   await second.says('lacks space for the volume')
   await hasFindings(first, 'volume-no-room')
@@ -77,6 +90,35 @@ asRoot('a replica stands back while the volume does not fit on its disk', async 
   await first.run.stop()
   await second.says('is the primary')
   assert.is(await second.sh('ls; cat small'), 'small\nkept\n')
+})
+
+asRoot('batches that are small enough for keys leave the reserve free too', async () => {
+  const [first, second] = await besideSmallDisk(40e6)
+  await first.sh(
+    'for n in $(seq 200); do yes $n | head -c 250000 >> text; sync text; done',
+    120_000,
+  )
+  await second.says('lacks space for the volume')
+  const { bavail, bsize } = statfsSync(second.folder)
+  assert.ok(bavail * bsize > 500_000, `${bavail * bsize} bytes are free`)
+})
+
+asRoot('a replica takes over although the volume does not fit beside its old copy', async () => {
+  const [first, second] = await besideSmallDisk(50e6)
+  await first.sh('head -c 30000000 /dev/urandom > old')
+  await ok(first, 'volumes move notes')
+  await second.says('is the primary')
+  await second.run.stop()
+  const { sequence } = await baseOf(first)
+  await first.sh('rm old; head -c 30000000 /dev/urandom > new')
+  await eventually('a new base', async () => (await baseOf(first)).sequence > sequence, 30_000)
+  const tree = await first.ask('/tree')
+  await first.run.kill()
+  await eventually('the end of the term', () =>
+    asAdmin(first.node, async (admin) => (await admin.get('volumes/notes/primary')) === null),
+  )
+  await second.join()
+  assert.equal(await second.ask('/tree'), tree)
 })
 
 test.run()

@@ -86,6 +86,9 @@ for (const [name, lose] of Object.entries(LOSSES)) {
       () => /repaired from this machine's copy/.test(first.run.stderr),
       90_000,
     )
+    // Storing all takes long, and the program would spoil the copy for a second attempt.
+    if (['manifest', 'bucket'].includes(name))
+      assert.not.match(first.run.stderr, /starts the program.*repaired from/s)
     assert.equal(await first.ask('/tree?exact'), tree)
     await isWholeAgain(first, second, tree)
   })

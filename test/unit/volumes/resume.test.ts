@@ -83,7 +83,11 @@ test('a stop during the start leaves the checkpoint', async () => {
     for (const endMs = performance.now() + 20; performance.now() < endMs;);
   }
   const folder = { contents, checkpoint: await encodeCheckpoint(copy, ORIGIN) }
-  const at = { generation: 0, logPage: async () => ({ entries: log.slice(2) }) }
+  const at = {
+    generation: 0,
+    primary: async () => ({}),
+    logPage: async () => ({ entries: log.slice(2) }),
+  }
   const restorer = new Restorer({ at: () => at } as never, folder as never, 'one', null as never)
   const outcome = await restorer
     .resume({ sequence: 0 } as never, stop.signal)

@@ -148,6 +148,8 @@ function sendable(
     if (typeof content === 'string') content = bodyBytes(content)
     if (!('Bun' in globalThis)) outgoing.flushHeaders = () => outgoing.write('', 'latin1')
   }
+  // The adapter would call an untyped body plain text. An empty list sends no header.
+  headers['content-type'] ??= []
   outgoing.statusMessage = toWire(statusText)
   return new AdapterResponse(content as BodyInit, { status, headers: headers as never })
 }

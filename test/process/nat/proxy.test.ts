@@ -148,6 +148,7 @@ inLab('it finds the nodes again in another network', async () => {
       /127\.0\.0\.1:(\d+)(\/\?apps=(\d+)#\S+)\s+This/,
     )
     await page.goto((await laptop.door(Number(port))) + fragment)
+    await page.getByRole('link', { name: 'Overview' }).click()
     await page.getByText('n2', { exact: true }).first().waitFor()
     await page.getByRole('link', { name: `.localhost:${appsPort}/` }).waitFor()
     assert.is((await http(await laptop.door(Number(appsPort)), '/')).status, 200)

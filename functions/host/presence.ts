@@ -3,6 +3,7 @@
  * key attached to its lease.
  */
 
+import { setTimeout as pause } from 'node:timers/promises'
 import type { Access } from '../../hosting/access.ts'
 import { decrypt, encrypt } from '../../hosting/cipher.ts'
 import { FUNCTIONS_PREFIX } from '../../protocol/app-storage.ts'
@@ -40,6 +41,10 @@ export interface FunctionStatus {
 /** The leading dot keeps this prefix apart from function names. */
 export const HOSTS_PREFIX = `${FUNCTIONS_PREFIX}.hosts/`
 
+/** A host notices a new secret, and registers again, within this time. */
+const REGISTER_MS_MAX = 4000
+const POLL_MS = 100
+
 /** Writes this host's key. Resolves with its revision. */
 export async function announce(access: Access, presence: Presence, lease: number): Promise<number> {
   const key = `${HOSTS_PREFIX}${presence.node}`
@@ -52,8 +57,23 @@ export async function announce(access: Access, presence: Presence, lease: number
   return (await access.client.put(key, value, { lease })).revision
 }
 
-/** Lists the hosts. One that crashed stays in the list until its lease ends. */
+/**
+ * Lists the hosts. One that crashed stays in the list until its lease ends. It waits for those
+ * whose keys are still encrypted with the token from before a rotation.
+ */
 export async function hostsOf({ client, adminToken }: Access): Promise<Presence[]> {
-  const { items } = await client.list(HOSTS_PREFIX)
-  return items.flatMap(({ key, value }) => (decrypt(value, key, adminToken) as Presence) ?? [])
+  const awaited = new Set<string>()
+  const endMs = performance.now() + REGISTER_MS_MAX
+  for (;;) {
+    const hosts: Presence[] = []
+    for (const { key, value } of (await client.list(HOSTS_PREFIX)).items) {
+      const host = decrypt(value, key, adminToken) as Presence | null
+      if (host) {
+        hosts.push(host)
+        awaited.delete(key)
+      } else awaited.add(key)
+    }
+    if (awaited.size === 0 || performance.now() > endMs) return hosts
+    await pause(POLL_MS)
+  }
 }

@@ -89,7 +89,9 @@ step('the cluster', async () => {
   await post('/v1/users/grant', 200, { body: { name: 'u', read: [{ from: 'b', to: null }] } })
   await post('/v1/users/secret', 200, { body: { name: 'u', s3Secret: 'an old secret' } })
   await post('/v1/users/list', 200)
-  for (const action of ['show', 'revoke', 'token', 'remove'])
+  await post('/v1/users/password', 200, { body: { name: 'u', password: 'a long password' } })
+  await post('/v1/users/link', 404, { body: { name: 'u' } })
+  for (const action of ['show', 'sign-out', 'revoke', 'token', 'remove'])
     await post(`/v1/users/${action}`, 200, { body: { name: 'u' } })
   const bucket = 'photos'
   for (const [path, body] of Object.entries({

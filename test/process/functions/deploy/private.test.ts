@@ -37,7 +37,8 @@ const UPGRADE = {
   'sec-websocket-version': '13',
   'sec-websocket-key': 'dGhlIHNhbXBsZSBub25jZQ==',
 }
-const MODULE = join(writeFiles(temporaryDirectory(), { 'a.js': CODE }), 'a.js')
+const newModule = (): string => join(writeFiles(temporaryDirectory(), { 'a.js': CODE }), 'a.js')
+const MODULE = newModule()
 
 const isolated = hasOwnNetwork() ? test : test.skip
 const released = haveRelease(LAST_RELEASE) ? isolated : test.skip
@@ -214,7 +215,7 @@ released('an upgrade keeps apps public, and no app is private before it has ende
 isolated('deploy does not promise loopback where no host listens on it', async () => {
   await cleanUp()
   const [app] = await startApps([{ args: ['--functions', `${LAN}:${await freePort()}`] }])
-  assert.match(await (app as AppNode).raft('deploy', 'notes', MODULE), 'only through `proxy`')
+  assert.match(await (app as AppNode).raft('deploy', 'notes', newModule()), 'only through `proxy`')
 })
 
 test.run()

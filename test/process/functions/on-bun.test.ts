@@ -50,11 +50,7 @@ test('`start` serves an app on workerd, and a built-in one only with the flag', 
     () => node.stdout.includes('--peer='),
   )
   const run = (...args: string[]) => raft([...args, '--data', data], { runtime: 'bun' })
-  // The host registers a moment after the node has started.
-  const refused = await eventually('the host', async () => {
-    const result = await run('deploy', 'hello', app)
-    return !result.stdout.includes('No machine runs functions') && result
-  })
+  const refused = await run('deploy', 'hello', app)
   assert.is.not(refused.code, 0)
   assert.match(unwrapped(refused.stderr), ADVICE)
   await eventually('the advice in status', async () =>

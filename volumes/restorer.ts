@@ -9,7 +9,7 @@ import type { VolumeFolder } from './folder.ts'
 import { writeBase } from './log/base-writer.ts'
 import { Checkpoint, encodeCheckpoint } from './log/checkpoint.ts'
 import { Incoming } from './log/incoming.ts'
-import { hasAllFiles, readableParts } from './log/readable.ts'
+import { hasAllParts, readableParts } from './log/readable.ts'
 import { type FileSource, restore } from './log/restore.ts'
 import type { Room } from './room.ts'
 import { type BaseRecord, Outdated, type VolumeStore } from './store.ts'
@@ -73,10 +73,10 @@ export class Restorer {
     return restore({ store: this.incoming, contents, signal, beforeChanges }, base)
   }
 
-  /** Whether the copy lacks changes, and the cluster has all files without it. */
+  /** Whether the copy could not repair the cluster, and the cluster is whole without it. */
   async isNeedless(base: BaseRecord, signal: AbortSignal): Promise<boolean> {
     const store = this.#store.at(base.generation)
-    return !(await this.currentCheckpoint(store, signal)) && hasAllFiles(store, base, signal)
+    return !(await this.currentCheckpoint(store, signal)) && hasAllParts(store, base, signal)
   }
 
   /** Removes the copy, so that the next restore needs no room for its files twice. */

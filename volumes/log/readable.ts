@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { askFiles } from '../../client/file-requests.ts'
 import type { CheckedPage } from '../../protocol/objects.ts'
-import type { BaseRecord, VolumeStore } from '../store.ts'
+import type { BaseRecord, LogEntry, VolumeStore } from '../store.ts'
 import { decodeManifest } from './manifest.ts'
 
 /** A file counts as damaged after this time, because its members may only be restarting. */
@@ -22,16 +22,26 @@ export async function readableParts(store: VolumeStore, signal: AbortSignal): Pr
   return parts.difference(damaged.intersection(await damagedFiles(store, signal)))
 }
 
-/** Whether the cluster has every file that a machine without a copy would fetch. */
-export async function hasAllFiles(
+/** Returns the first batch of each stretch that the log lacks before the batch `end`. */
+export function gapsIn(base: BaseRecord, log: readonly LogEntry[], end = 0): number[] {
+  const starts = log.map((entry) => ('batches' in entry ? entry.sequence : (entry.first ?? 0)))
+  return [...starts, end].flatMap((start, at) => {
+    const next = (log[at - 1] ?? base).sequence + 1
+    return start > next ? next : []
+  })
+}
+
+/** Whether the cluster has every batch and file that a machine without a copy would fetch. */
+export async function hasAllParts(
   store: VolumeStore,
   base: BaseRecord,
   signal: AbortSignal,
 ): Promise<boolean> {
+  const log = await store.log(signal)
+  if (gapsIn(base, log).length > 0) return false
   const readable = await readableParts(store, signal)
   if (!readable.has(base.file)) return false
   const { packs } = await decodeManifest(await store.read(base.file, signal))
-  const log = await store.log(signal)
   return (
     packs.every(([file]) => readable.has(file)) &&
     log.every((entry) => !('file' in entry) || readable.has(entry.file))

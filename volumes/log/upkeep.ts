@@ -9,7 +9,7 @@ import { type BaseParts, writeBase } from './base-writer.ts'
 import { batchesIn } from './batches.ts'
 import type { LogKeeper } from './log-writer.ts'
 import { decodeManifest, type Manifest } from './manifest.ts'
-import { readableParts } from './readable.ts'
+import { gapsIn, readableParts } from './readable.ts'
 
 export interface LogLimits {
   /** The batches in keys are moved into files when they exceed one of these. */
@@ -137,13 +137,8 @@ export class Upkeep implements LogKeeper {
   /** As a replica, this machine may have applied a batch before its key was lost. */
   #noteGaps(): void {
     const { term, copy } = this.#parts
-    const starts = this.#entries.map((entry) =>
-      'batches' in entry ? entry.sequence : (entry.first ?? 0),
-    )
-    for (const [at, start] of [...starts, copy.sequence + 1].entries()) {
-      const { sequence } = this.#entries[at - 1] ?? this.base
-      if (start > sequence + 1) this.noteLoss(term.store.logKey(sequence + 1))
-    }
+    for (const sequence of gapsIn(this.base, this.#entries, copy.sequence + 1))
+      this.noteLoss(term.store.logKey(sequence))
   }
 
   #nextEntry(): Promise<void> {

@@ -95,4 +95,15 @@ test('a stop during the start leaves the checkpoint', async () => {
   assert.equal([outcome, folder.checkpoint !== null], ['AbortError', true])
 })
 
+test('a copy is still needed while the log has a gap', async () => {
+  const { log } = await pageLog(3)
+  const at = { log: async () => [log[0], log[2]] }
+  const folder = { checkpoint: null }
+  const restorer = new Restorer({ at: () => at } as never, folder as never, 'one', null as never)
+  assert.is(
+    await restorer.isNeedless({ sequence: 0 } as never, new AbortController().signal),
+    false,
+  )
+})
+
 test.run()
